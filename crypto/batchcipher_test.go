@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"meridian/cluster/clustertest/leftover"
+	"meridian/cluster/node/clustertest/leftover"
 )
 
 // forEachCipher runs test with a new key of each symmetric algorithm.

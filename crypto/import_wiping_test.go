@@ -3,7 +3,7 @@ package crypto
 import (
 	"testing"
 
-	"meridian/cluster/clustertest/leftover"
+	"meridian/cluster/node/clustertest/leftover"
 	"meridian/store/storetest/tier"
 )
 

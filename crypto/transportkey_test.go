@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"meridian/cluster/clustertest/leftover"
+	"meridian/cluster/node/clustertest/leftover"
 	"meridian/crypto/fuzztest"
 	"meridian/store/storetest/tier"
 )

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/base/wait"
+	"meridian/cluster/node"
 	"meridian/store"
 	"meridian/store/bounded"
 	"meridian/store/durable"
@@ -118,7 +118,7 @@ func (u lastUsedFile) save(path string) error {
 func (m *Activity) forgetDeleted(ctx context.Context, state State) {
 	for id := range m.snapshot().Used {
 		gone := false
-		err := state.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) error {
+		err := state.ReadWith(ctx, node.ReadOptions{AtOnce: true}, func(v *store.View) error {
 			user, _, err := v.Owner(id)
 			gone = user == nil && IsUserKeyID(id)
 			return err

@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/store"
 	"meridian/store/storetest/memdir"
 )
@@ -72,9 +72,9 @@ type noUsers struct {
 	noLease atomic.Bool
 }
 
-func (s *noUsers) ReadWith(_ context.Context, _ cluster.ReadOptions, f func(*store.View) error) error {
+func (s *noUsers) ReadWith(_ context.Context, _ node.ReadOptions, f func(*store.View) error) error {
 	if s.noLease.Load() {
-		return cluster.ErrUnavailable
+		return node.ErrUnavailable
 	}
 	_, err := store.FromView(s.store, func(v *store.View) (any, error) { return nil, f(v) })
 	return err

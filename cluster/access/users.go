@@ -12,9 +12,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/access/oidc"
 	"meridian/cluster/base/fairshare"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
@@ -23,10 +23,10 @@ import (
 	"meridian/store/storepb"
 )
 
-// State gives access to the replicated state and the keyring. *cluster.Node implements it.
+// State gives access to the replicated state and the keyring. *node.Node implements it.
 type State interface {
 	oidc.Keyring
-	ReadWith(ctx context.Context, o cluster.ReadOptions, f func(*store.View) error) error
+	ReadWith(ctx context.Context, o node.ReadOptions, f func(*store.View) error) error
 	Applied() uint64
 	Unwrap(b crypto.Binding, wrapped []byte) (crypto.Secret, error)
 }
@@ -67,14 +67,14 @@ func (u *Users) FindStale(ctx context.Context, c Credential) (*Identity, error) 
 			return unlessTrust(id.(*Identity)), nil
 		}
 	}
-	return u.read(ctx, cluster.ReadOptions{Stale: true}, c)
+	return u.read(ctx, node.ReadOptions{Stale: true}, c)
 }
 
 // Find returns the current identity of a credential, or nil if no user has the access key, or the trust of the session.
 // An inactive, revoked or expired credential has an identity too, so the caller must check that. Find fails immediately
 // if the node has no lease. The error may be ErrMalformedSession.
 func (u *Users) Find(ctx context.Context, c Credential) (*Identity, error) {
-	return u.read(ctx, cluster.ReadOptions{AtOnce: true}, c)
+	return u.read(ctx, node.ReadOptions{AtOnce: true}, c)
 }
 
 // Remember caches the identity of a session. The caller must have verified a signature of it, so that made-up tokens
@@ -86,7 +86,7 @@ func (u *Users) Remember(id *Identity) {
 }
 
 // read looks up the identity of a credential on a view that is read with the options o.
-func (u *Users) read(ctx context.Context, o cluster.ReadOptions, c Credential) (id *Identity, err error) {
+func (u *Users) read(ctx context.Context, o node.ReadOptions, c Credential) (id *Identity, err error) {
 	err = u.state.ReadWith(ctx, o, func(v *store.View) (err error) {
 		id, err = u.findInView(v, c)
 		return err

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster"
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 )
@@ -99,7 +99,7 @@ func TestWritesOnANearlyFullDisk(t *testing.T) {
 		if c.GetDisableKey() != nil {
 			return true, nil
 		}
-		return true, &cluster.DiskFullError{Leader: "hz-1", Node: "hz-1"}
+		return true, &node.DiskFullError{Leader: "hz-1", Node: "hz-1"}
 	}
 	r := u.fails(t, protocol.CodeServiceUnavailableTemporary, "UpdateKeyDescription", params{"KeyId": key, "Description": "x"})
 	if records := auditRecordsOf(t, h.server, r); len(records) != 1 || records[0].File != auditlog.Uses {

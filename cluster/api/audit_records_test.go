@@ -10,11 +10,11 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/cluster/protocol/rows"
 	"meridian/crypto"
@@ -123,7 +123,7 @@ func TestAuditRecordIsWrittenBeforeItsCommandIsProposed(t *testing.T) {
 		}
 	}
 	h.ok(t, "DisableKey", params{"KeyId": key})
-	h.proposeErr = cluster.ErrOutcomeUnknown
+	h.proposeErr = node.ErrOutcomeUnknown
 	record := h.lastAuditRecord(t, h.call(t, "DisableKey", params{"KeyId": key}))
 	if record.Outcome != auditsearch.OutcomeUnknown {
 		t.Errorf("the record is %s; want the outcome %s", record.Raw, auditsearch.OutcomeUnknown)

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 )
 
@@ -121,7 +121,7 @@ func TestSearchWarnsIfStateIsUnreadable(t *testing.T) {
 	if _, warned := r.body["Warning"]; warned || !strings.Contains(r.raw, `"no-such-user"`) {
 		t.Errorf("with a readable state, want the unknown caller and no Warning: %s", r.raw)
 	}
-	h.readErr = cluster.ErrUnavailable
+	h.readErr = node.ErrUnavailable
 	r = h.ok(t, "SearchAuditTrail", search)
 	if !strings.Contains(r.text("Warning"), "did not check") || strings.Contains(r.raw, `"no-such-user"`) {
 		t.Errorf("with an unreadable state, want a Warning and no unknown caller: %s", r.raw)

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
-	"meridian/cluster"
 	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/audit"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 )
 
@@ -30,7 +30,7 @@ func TestFailedBatchIsFoundByKeyLikeASingleCall(t *testing.T) {
 		found bool
 	}{
 		"sealed":        {func() { h.sealed = true }, true},
-		"without lease": {func() { h.readErr = cluster.ErrUnavailable }, false},
+		"without lease": {func() { h.readErr = node.ErrUnavailable }, false},
 	} {
 		tc.fail()
 		single := h.fails(t, protocol.CodeServiceUnavailableTemporary, "GenerateDataKey", params{"KeyId": keys[0]})

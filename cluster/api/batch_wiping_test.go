@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/clustertest/leftover"
+	"meridian/cluster/node/clustertest/leftover"
 	"meridian/cluster/protocol/rows"
 	"meridian/crypto"
 	"meridian/store"

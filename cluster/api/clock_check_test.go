@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"meridian/cluster/clustertest"
+	"meridian/cluster/node/clustertest"
 	"meridian/cluster/protocol"
 )
 

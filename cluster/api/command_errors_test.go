@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster"
 	"meridian/cluster/membership/roster"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 )
@@ -102,6 +102,6 @@ func TestRejectedMembershipChangeGivesItsReason(t *testing.T) {
 		h.proposeErr = rejection
 		h.fails(t, code, "SetNodeRole", p).messageIs(t, "Rejected: "+rejection.Text+".")
 	}
-	h.proposeErr = cluster.ErrUnavailable
+	h.proposeErr = node.ErrUnavailable
 	h.fails(t, protocol.CodeServiceUnavailableTemporary, "SetNodeRole", p)
 }

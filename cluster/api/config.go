@@ -90,7 +90,7 @@ type Config struct {
 	// AsksPartnerFirst makes a paired region that has just started get its partner's changes before it serves paired
 	// users. The Server then reads the state from a goroutine of its own.
 	AsksPartnerFirst bool
-	// ClockOffset is [cluster.Node.ClockOffset]. If it is nil, a wrong clock never takes the node out of service.
+	// ClockOffset is [node.Node.ClockOffset]. If it is nil, a wrong clock never takes the node out of service.
 	ClockOffset func(context.Context) (offset time.Duration, ok bool)
 
 	IsReady func() bool           // reports without waiting whether the node would pass /readyz; default: always

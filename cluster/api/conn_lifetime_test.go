@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/store/storetest/tier"
 )
@@ -106,11 +106,11 @@ func TestOnlyAnUnreadyNodeEndsConnections(t *testing.T) {
 		h := newFailingNode(t)
 		c := h.serveTLS(t, version)(h)
 		// A ready node keeps the connection, even after these errors.
-		h.proposeErr = cluster.ErrDiskFull
+		h.proposeErr = node.ErrDiskFull
 		c.wantEnd(false, 503, "CreateKey", nil)
-		h.proposeErr = cluster.ErrThrottled
+		h.proposeErr = node.ErrThrottled
 		c.wantEnd(false, 429, "CreateKey", nil)
-		h.readErr = cluster.ErrBehind
+		h.readErr = node.ErrBehind
 		c.wantEnd(false, 503, "ListKeys", nil)
 		h.readErr = nil
 

@@ -15,11 +15,11 @@ import (
 
 	"github.com/pires/go-proxyproto"
 
-	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/base/fairshare"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 )
 
@@ -264,7 +264,7 @@ func TestHeadersCountAgainstRequestMemory(t *testing.T) {
 		charged := 0
 		region := faultyRegion{read: func() error {
 			charged = s.memory.Used()
-			return cluster.ErrUnavailable
+			return node.ErrUnavailable
 		}}
 		s = newLoadedServer(t, Limits{}, region, loopback)
 		r := signForBareServer(bareServerParams(), faceSecret)
@@ -316,7 +316,7 @@ func TestOneAccessKeyLeavesMemoryToOthers(t *testing.T) {
 	backend := faultyRegion{read: func() error {
 		blocked <- struct{}{}
 		<-release
-		return cluster.ErrUnavailable
+		return node.ErrUnavailable
 	}}
 	c := newLoadedServer(t, Limits{RequestMemory: 1 << 20}, backend, loopback)
 	var flood sync.WaitGroup

@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/client"
-	"meridian/cluster/clustertest"
+	"meridian/cluster/node"
+	"meridian/cluster/node/clustertest"
 	"meridian/cluster/protocol"
 )
 
@@ -115,7 +115,7 @@ func TestServerAcceptsTheClientsConsistencyHeadersUnderEachSignature(t *testing.
 // simulated, so it must use one node.
 func realRegion(t *testing.T, nodes int) (*harness, *clustertest.Cluster, []*Server) {
 	t.Helper()
-	region := clustertest.New(t, clustertest.Options{Nodes: nodes, Region: testRegionID, Configure: func(_ int, c *cluster.Config) {
+	region := clustertest.New(t, clustertest.Options{Nodes: nodes, Region: testRegionID, Configure: func(_ int, c *node.Config) {
 		c.Timing.MinIndexWait = 200 * time.Millisecond
 		c.Timing.Hold = 2 * time.Second
 	}})

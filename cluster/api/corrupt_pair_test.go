@@ -16,8 +16,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster"
-	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/node"
+	"meridian/cluster/node/nodeerr"
 	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/crypto"
@@ -38,10 +38,10 @@ func (damagedRegion) Members(context.Context) ([]protocol.MemberStatus, error) {
 }
 
 func (r damagedRegion) Read(ctx context.Context, f func(*store.View) error) error {
-	return r.ReadWith(ctx, cluster.ReadOptions{}, f)
+	return r.ReadWith(ctx, node.ReadOptions{}, f)
 }
 
-func (r damagedRegion) ReadWith(ctx context.Context, o cluster.ReadOptions, f func(*store.View) error) error {
+func (r damagedRegion) ReadWith(ctx context.Context, o node.ReadOptions, f func(*store.View) error) error {
 	return corruptAsUnavailable(r.testRegion.ReadWith(ctx, o, f))
 }
 
@@ -366,7 +366,7 @@ func TestCorruptPartnerEvictsOnlyARevokedKey(t *testing.T) {
 			f.healthy.ok(t, "UpdateKeyDescription", params{"KeyId": key, "Description": damageMark})
 			other := f.newMarkedKey()
 			f.restart(func([]byte) {})
-			p.HandlePeerQuery(cluster.EvictKeyTopic, func(_ context.Context, query []byte) ([]byte, error) {
+			p.HandlePeerQuery(node.EvictKeyTopic, func(_ context.Context, query []byte) ([]byte, error) {
 				id, _ := crypto.ParseKeyID(string(query))
 				p.store.EvictCachedKey(id)
 				return nil, nil

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/api/client"
-	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/node"
+	"meridian/cluster/node/nodeerr"
 	"meridian/cluster/protocol"
 	"meridian/cluster/protocol/rows"
 	"meridian/cluster/replicate"
@@ -46,7 +46,7 @@ func (r *corruptRegion) Cipher(v *store.View, k *store.Key, version crypto.Versi
 	return r.testRegion.Cipher(v, k, version)
 }
 
-func (r *corruptRegion) ReadWith(ctx context.Context, o cluster.ReadOptions, f func(*store.View) error) error {
+func (r *corruptRegion) ReadWith(ctx context.Context, o node.ReadOptions, f func(*store.View) error) error {
 	err := r.testRegion.ReadWith(ctx, o, f)
 	if errors.Is(err, store.ErrCorrupt) {
 		return &nodeerr.UnavailableError{Reason: "its copy is corrupt", Corrupt: true}
@@ -267,7 +267,7 @@ func TestPartnerLearnsOfDamageToTheProfileItself(t *testing.T) {
 // corruptAfterReads is a backend that runs each read, and then returns a corruption error.
 type corruptAfterReads struct{ *testRegion }
 
-func (r corruptAfterReads) ReadWith(ctx context.Context, o cluster.ReadOptions, f func(*store.View) error) error {
+func (r corruptAfterReads) ReadWith(ctx context.Context, o node.ReadOptions, f func(*store.View) error) error {
 	return cmp.Or[error](r.testRegion.ReadWith(ctx, o, f), &nodeerr.UnavailableError{Corrupt: true})
 }
 

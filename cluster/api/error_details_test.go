@@ -8,8 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"meridian/cluster"
 	"meridian/cluster/api/internal/wire"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/store"
 )
@@ -156,7 +156,7 @@ var errorCases = map[string]func(t *testing.T, h *harness) errorCase{
 		}
 	},
 	"feature level too low": func(t *testing.T, h *harness) errorCase {
-		h.proposeErr = &cluster.LevelError{Needed: store.FloorLevel + 1, Levels: cluster.Levels{Region: store.FloorLevel}}
+		h.proposeErr = &node.LevelError{Needed: store.FloorLevel + 1, Levels: node.Levels{Region: store.FloorLevel}}
 		return errorCase{
 			action: "TrustRegion",
 			params: params{
@@ -198,7 +198,7 @@ var errorCases = map[string]func(t *testing.T, h *harness) errorCase{
 		}
 	},
 	"unavailable without a reason": func(t *testing.T, h *harness) errorCase {
-		h.readErr = cluster.ErrUnavailable
+		h.readErr = node.ErrUnavailable
 		return errorCase{action: "ListKeys", code: protocol.CodeServiceUnavailableTemporary}
 	},
 }

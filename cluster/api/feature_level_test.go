@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -28,7 +28,7 @@ func TestRaiseFeatureLevel(t *testing.T) {
 	}
 
 	t.Run("without a quorum", func(t *testing.T) {
-		b.levelsErr = cluster.ErrUnavailable
+		b.levelsErr = node.ErrUnavailable
 		defer func() { b.levelsErr = nil }()
 		for _, action := range []string{"DescribeFeatureLevel", "RaiseFeatureLevel"} {
 			if err := call(t, action); errorCode(err) != protocol.CodeServiceUnavailableTemporary {
@@ -37,14 +37,14 @@ func TestRaiseFeatureLevel(t *testing.T) {
 		}
 	})
 	t.Run("with an older node", func(t *testing.T) {
-		b.levels = cluster.Levels{Region: 1, Common: 1, Highest: 2}
+		b.levels = node.Levels{Region: 1, Common: 1, Highest: 2}
 		err := call(t, "RaiseFeatureLevel")
 		if errorCode(err) != protocol.CodeUnsupportedOperation || !strings.Contains(err.Error(), "older builds run on") {
 			t.Errorf(`got %v; want UnsupportedOperation with "older builds run on"`, err)
 		}
 	})
 	t.Run("with upgraded nodes, one of which is unreachable", func(t *testing.T) {
-		b.levels = cluster.Levels{Region: 1, Common: 2, Highest: 2, Silent: []string{"n3"}}
+		b.levels = node.Levels{Region: 1, Common: 2, Highest: 2, Silent: []string{"n3"}}
 		if err := call(t, "DescribeFeatureLevel"); err != nil || response.FeatureLevel != 1 || response.KnownLevel != 2 {
 			t.Errorf("DescribeFeatureLevel returned %+v, %v; want level 1, and 2 as the known level", response, err)
 		}
@@ -60,7 +60,7 @@ func TestRaiseFeatureLevel(t *testing.T) {
 		}
 
 		// A second call succeeds without a write.
-		b.levels = cluster.Levels{Region: 2, Common: 2, Highest: 2}
+		b.levels = node.Levels{Region: 2, Common: 2, Highest: 2}
 		before := b.Applied()
 		if err := call(t, "RaiseFeatureLevel"); err != nil || response.FeatureLevel != 2 {
 			t.Errorf("the second RaiseFeatureLevel returned %+v, %v; want level 2", response, err)
@@ -84,7 +84,7 @@ func TestRaiseFeatureLevel(t *testing.T) {
 func TestErrorForAHigherFeatureLevelNamesTheUnreachableNodes(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key := h.newKey(t)
-	h.proposeErr = &cluster.LevelError{Needed: 11, Levels: cluster.Levels{Region: 10, Silent: []string{"hz-3"}}}
+	h.proposeErr = &node.LevelError{Needed: 11, Levels: node.Levels{Region: 10, Silent: []string{"hz-3"}}}
 	r := h.fails(t, protocol.CodeUnsupportedOperation, "UpdateRotationPolicy", params{"KeyId": key, "EnableAutomaticRotation": "false"})
 	r.statusIs(t, http.StatusBadRequest)
 	r.messageContains(t, "needs feature level 11, the region has 10; no response from: hz-3")
@@ -100,7 +100,7 @@ func TestRegionBelowTheFloorEncryptsAsItWillAfterTheRaise(t *testing.T) {
 	}).text("CiphertextBlob")
 	request := params{"CiphertextBlob": blob, "EncryptionContext": `{"app":"pay"}`}
 	h.ok(t, "Decrypt", request).has(t, params{"Plaintext": text})
-	h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.FloorLevel)})
+	h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: node.RaiseTo(store.FloorLevel)})
 	h.ok(t, "Decrypt", request).has(t, params{"Plaintext": text})
 }
 

@@ -19,11 +19,11 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"meridian/cluster"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
+	"meridian/cluster/node"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storetest/memdir"
@@ -36,7 +36,7 @@ type auditNode struct {
 	keyring      *crypto.Keyring // the region's original keyring; a test may give the region another one
 	region       *testRegion
 	id, dir      string
-	peerHandlers sync.Map // the handlers of queries from other nodes, by cluster.Topic
+	peerHandlers sync.Map // the handlers of queries from other nodes, by node.Topic
 
 	mu    sync.Mutex
 	read  map[string]int64         // bytes read from each file, or -1 once a compressed file has been read
@@ -124,7 +124,7 @@ func (r *testRegion) newRecorder(tb testing.TB) *audit.Recorder {
 }
 
 func (n *auditNode) Incarnation() []byte { return []byte("disk") }
-func (n *auditNode) HandlePeerQuery(t cluster.Topic, m cluster.PeerQueryHandler) {
+func (n *auditNode) HandlePeerQuery(t node.Topic, m node.PeerQueryHandler) {
 	n.peerHandlers.Store(t, m)
 }
 func (n *auditNode) WithWatchdog(_ string, call func() error) error { return call() }
@@ -146,16 +146,16 @@ func (n *auditNode) MemberIDs() (ids []string) {
 	return ids
 }
 
-func (n *auditNode) QueryPeer(ctx context.Context, id string, topic cluster.Topic, question []byte) ([]byte, error) {
+func (n *auditNode) QueryPeer(ctx context.Context, id string, topic node.Topic, question []byte) ([]byte, error) {
 	for _, m := range n.members() {
 		if handler, ok := m.peerHandlers.Load(topic); ok && m.id == id {
-			return handler.(cluster.PeerQueryHandler)(ctx, question)
+			return handler.(node.PeerQueryHandler)(ctx, question)
 		}
 	}
 	return nil, errors.New("no answer")
 }
 
-func (n *auditNode) ReadWith(_ context.Context, _ cluster.ReadOptions, f func(*store.View) error) error {
+func (n *auditNode) ReadWith(_ context.Context, _ node.ReadOptions, f func(*store.View) error) error {
 	_, err := store.FromView(n.region.store, func(v *store.View) (any, error) { return nil, f(v) })
 	return err
 }

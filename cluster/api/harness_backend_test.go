@@ -13,8 +13,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster"
 	"meridian/cluster/keys/custody"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
@@ -57,15 +57,15 @@ type testRegion struct {
 	// proposeErr.
 	errAfter    error
 	proposed    func() *storepb.Result // if set, provides the result of a write, and nothing is applied
-	levels      cluster.Levels
+	levels      node.Levels
 	levelsErr   error
 	checkErr    error    // returned by SelfCheck
 	checkStored error    // returned by SelfCheck only for a version that is already stored
 	ready       sync.Map // the cache of unwrapped keys: version id -> crypto.Cipher or *crypto.PrivateKey
 
-	fixed    *storepb.Result                              // if set, the result of every write
-	checking func()                                       // if set, called by the method SelfCheck
-	memories map[cluster.Topic][]cluster.PeerQueryHandler // the handlers of node-to-node queries, by topic and node
+	fixed    *storepb.Result                        // if set, the result of every write
+	checking func()                                 // if set, called by the method SelfCheck
+	memories map[node.Topic][]node.PeerQueryHandler // the handlers of node-to-node queries, by topic and node
 	trails   []*auditNode
 	wraps    atomic.Int32
 
@@ -130,7 +130,7 @@ func (r *testRegion) CheckSpace(c *storepb.Command) (bool, error) {
 }
 
 // Membership returns nil, because only tests with real nodes need it. The same goes for the method Backups.
-func (r *testRegion) Membership() *cluster.Membership { return nil }
+func (r *testRegion) Membership() *node.Membership { return nil }
 
 func (r *testRegion) Status() protocol.NodeStatus {
 	return protocol.NodeStatus{Region: r.id, Leading: &protocol.LeaderStatus{Commits: r.leader == nil}}
@@ -144,9 +144,9 @@ func (r *testRegion) Members(context.Context) ([]protocol.MemberStatus, error) {
 }
 
 func (r *testRegion) Custody() *custody.Custody { return nil }
-func (r *testRegion) Backups() *cluster.Backups { return nil }
+func (r *testRegion) Backups() *node.Backups    { return nil }
 
-func (r *testRegion) Levels(context.Context) (cluster.Levels, error) { return r.levels, r.levelsErr }
+func (r *testRegion) Levels(context.Context) (node.Levels, error) { return r.levels, r.levelsErr }
 
 func (r *testRegion) TransportKey(v *store.View, version uint32) (*crypto.TransportKey, error) {
 	record, err := v.TransportKey(version)
@@ -209,7 +209,7 @@ func (r *testRegion) stepsOf(f func()) (steps []string) {
 	return steps
 }
 
-func (r *testRegion) ReadWith(_ context.Context, o cluster.ReadOptions, f func(v *store.View) error) error {
+func (r *testRegion) ReadWith(_ context.Context, o node.ReadOptions, f func(v *store.View) error) error {
 	switch {
 	case o.Stale:
 		r.step(staleRead)
@@ -226,7 +226,7 @@ func (r *testRegion) ReadWith(_ context.Context, o cluster.ReadOptions, f func(v
 	case o.Stale:
 		return r.view(f)
 	case r.noLease:
-		return cluster.ErrUnavailable
+		return node.ErrUnavailable
 	}
 	if r.again != nil {
 		_ = r.view(f) // A real node would discard this first result as stale.
@@ -314,7 +314,7 @@ func unwrapCached[T any](
 ) (key T, err error) {
 	r.step("use material")
 	if r.sealed {
-		return key, cluster.ErrSealed
+		return key, node.ErrSealed
 	}
 	if key, ok := r.ready.Load(version); ok {
 		return key.(T), nil
@@ -343,7 +343,7 @@ func (r *testRegion) Wrap(b crypto.Binding, material []byte) ([]byte, error) {
 	r.wraps.Add(1)
 	r.step("wrap")
 	if r.sealed {
-		return nil, cluster.ErrSealed
+		return nil, node.ErrSealed
 	}
 	return r.keyring.Wrap(b, material)
 }
@@ -351,7 +351,7 @@ func (r *testRegion) Wrap(b crypto.Binding, material []byte) ([]byte, error) {
 func (r *testRegion) Unwrap(b crypto.Binding, wrapped []byte) (crypto.Secret, error) {
 	r.step("unwrap")
 	if r.sealed {
-		return nil, cluster.ErrSealed
+		return nil, node.ErrSealed
 	}
 	return r.keyring.Unwrap(b, wrapped)
 }
@@ -443,19 +443,19 @@ func (r *testRegion) fallBehind(tb testing.TB) {
 	r.behind = v
 }
 
-func (r *testRegion) SetPurgeConfirmer(cluster.PurgeConfirmer) {}
+func (r *testRegion) SetPurgeConfirmer(node.PurgeConfirmer) {}
 
-func (r *testRegion) HandlePeerQuery(topic cluster.Topic, m cluster.PeerQueryHandler) {
+func (r *testRegion) HandlePeerQuery(topic node.Topic, m node.PeerQueryHandler) {
 	if r.memories == nil {
-		r.memories = map[cluster.Topic][]cluster.PeerQueryHandler{}
+		r.memories = map[node.Topic][]node.PeerQueryHandler{}
 	}
 	r.memories[topic] = append(r.memories[topic], m)
 }
 
-func (r *testRegion) QueryPeers(ctx context.Context, topic cluster.Topic, query []byte) (all []cluster.PeerResponse) {
+func (r *testRegion) QueryPeers(ctx context.Context, topic node.Topic, query []byte) (all []node.PeerResponse) {
 	for i, handle := range r.memories[topic] {
 		response, err := handle(ctx, query)
-		all = append(all, cluster.PeerResponse{Node: "hz-" + decimal(int64(i+1)), Answer: response, Err: err})
+		all = append(all, node.PeerResponse{Node: "hz-" + decimal(int64(i+1)), Answer: response, Err: err})
 	}
 	return all
 }

@@ -13,7 +13,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
@@ -287,7 +287,7 @@ func TestPKCS1ImportRevealsNothingBeforeItsTokenIsUsedUp(t *testing.T) {
 	good := h.importParams(t, key, "RSAES_PKCS1_V1_5", testMaterial)
 	bad := with(good, "EncryptedKeyMaterial", b64(string(flipped(unb64(t, good["EncryptedKeyMaterial"])))))
 	// While the region accepts no writes, valid and invalid material get the same error.
-	h.proposeErr = cluster.ErrThrottled
+	h.proposeErr = node.ErrThrottled
 	for _, p := range []params{good, bad} {
 		h.fails(t, protocol.CodeRejectedThrottling, "ImportKeyMaterial", p)
 	}
@@ -316,9 +316,9 @@ func TestPKCS1ImportThatFailsAfterUsingItsTokenAsksForANewOne(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key := h.keyIn(t, "PendingImport")
 	for err, code := range map[error]string{
-		cluster.ErrThrottled:      protocol.CodeInvalidImportToken,
-		cluster.ErrUnavailable:    protocol.CodeInvalidImportToken,
-		cluster.ErrOutcomeUnknown: protocol.CodeInternalFailure,
+		node.ErrThrottled:      protocol.CodeInvalidImportToken,
+		node.ErrUnavailable:    protocol.CodeInvalidImportToken,
+		node.ErrOutcomeUnknown: protocol.CodeInternalFailure,
 	} {
 		p := h.importParams(t, key, "RSAES_PKCS1_V1_5", testMaterial)
 		h.errAfter = err

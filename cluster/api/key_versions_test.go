@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store/storepb"
@@ -154,7 +154,7 @@ func TestStoredVersionIsChecked(t *testing.T) {
 // A rotation makes two writes: it stores a version, and then makes it primary. If the second write fails, the error
 // must say that the outcome is unknown, and not that nothing was done.
 func TestInterruptedRotationReportsAnUnknownOutcome(t *testing.T) {
-	for _, err := range []error{cluster.ErrUnavailable, cluster.ErrThrottled, cluster.ErrStopped} {
+	for _, err := range []error{node.ErrUnavailable, node.ErrThrottled, node.ErrStopped} {
 		h := newHarness(t, Limits{})
 		key := h.newKey(t)
 		h.errAfter = err

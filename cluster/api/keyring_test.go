@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/clustertest"
 	"meridian/cluster/keys/custody"
+	"meridian/cluster/node/clustertest"
 	"meridian/cluster/protocol"
 	"meridian/store/seal"
 )

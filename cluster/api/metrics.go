@@ -11,7 +11,7 @@ import (
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/conns"
-	nodemetrics "meridian/cluster/internal/metrics"
+	nodemetrics "meridian/cluster/node/metrics"
 	"meridian/cluster/protocol"
 )
 

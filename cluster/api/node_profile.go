@@ -6,13 +6,13 @@ import (
 	"encoding/json"
 	"errors"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/cluster/replicate"
 	"meridian/store"
 )
 
 // profileTopic is the peer query with which a node collects its region's settings for the partner.
-const profileTopic cluster.Topic = "profile"
+const profileTopic node.Topic = "profile"
 
 // handleProfileQuery responds with this node's settings, and with its part in the pair.
 func (s *Server) handleProfileQuery(ctx context.Context, _ []byte) ([]byte, error) {
@@ -35,11 +35,11 @@ func (s *Server) handleProfileQuery(ctx context.Context, _ []byte) ([]byte, erro
 	}
 	profile.Waiting, profile.ServesFrom = s.describeStartupWait()
 	// A node that cannot read its state reports that in its status, and still has settings.
-	err := s.cfg.Backend.ReadWith(ctx, cluster.ReadOptions{Stale: true}, func(v *store.View) (err error) {
+	err := s.cfg.Backend.ReadWith(ctx, node.ReadOptions{Stale: true}, func(v *store.View) (err error) {
 		profile.Rejected, err = s.replication.service.RejectedChanges(v)
 		return err
 	})
-	profile.LacksState = errors.Is(err, cluster.ErrUnavailable) || s.cfg.Backend.Status().Disk.Corruption != ""
+	profile.LacksState = errors.Is(err, node.ErrUnavailable) || s.cfg.Backend.Status().Disk.Corruption != ""
 	return json.Marshal(profile)
 }
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 
-	"meridian/cluster"
 	"meridian/cluster/api/actions"
+	"meridian/cluster/node"
 	"meridian/store"
 	"meridian/store/storepb"
 )
@@ -29,7 +29,7 @@ func (c *pairCache) get() *storepb.Pair {
 		return last.record
 	}
 	next := &cachedPair{applied: applied}
-	err := c.backend.ReadWith(context.Background(), cluster.ReadOptions{Stale: true}, func(v *store.View) (err error) {
+	err := c.backend.ReadWith(context.Background(), node.ReadOptions{Stale: true}, func(v *store.View) (err error) {
 		next.record, err = v.Pair()
 		return err
 	})

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"meridian/cluster"
 	"meridian/cluster/api/actions"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/store"
 )
@@ -19,7 +19,7 @@ type countingBackend struct {
 	reads atomic.Int64
 }
 
-func (b *countingBackend) ReadWith(ctx context.Context, o cluster.ReadOptions, f func(*store.View) error) error {
+func (b *countingBackend) ReadWith(ctx context.Context, o node.ReadOptions, f func(*store.View) error) error {
 	b.reads.Add(1)
 	return b.Backend.ReadWith(ctx, o, f)
 }

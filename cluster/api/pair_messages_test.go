@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/store"
@@ -193,7 +193,7 @@ func TestRegionRecordsThatItsPartnerLacksAKey(t *testing.T) {
 			}
 		}
 		var p *storepb.Pair
-		err := a.ReadWith(t.Context(), cluster.ReadOptions{}, func(v *store.View) (err error) {
+		err := a.ReadWith(t.Context(), node.ReadOptions{}, func(v *store.View) (err error) {
 			p, err = v.Pair()
 			return err
 		})

@@ -3,7 +3,7 @@ package api
 import (
 	"testing"
 
-	"meridian/cluster/clustertest/mutant"
+	"meridian/cluster/node/clustertest/mutant"
 )
 
 // oneNameMutants lists bugs to plant in the product's source. Two paired regions can share one DNS name, so that

@@ -6,8 +6,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"meridian/cluster"
-	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/node"
+	"meridian/cluster/node/nodeerr"
 	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/store"
@@ -17,7 +17,7 @@ import (
 // PairStatus returns this node's report on the region's pair. It contacts no other node. It returns nil if the region has
 // no partner, or if the node is starting, stopping or has a storage fault, each of which its status already shows.
 func (s *Server) PairStatus() (status *protocol.PairStatus) {
-	err := s.cfg.Backend.ReadWith(context.Background(), cluster.ReadOptions{Stale: true}, func(v *store.View) (err error) {
+	err := s.cfg.Backend.ReadWith(context.Background(), node.ReadOptions{Stale: true}, func(v *store.View) (err error) {
 		status, err = s.replication.service.PairStatus(v)
 		return err
 	})
@@ -36,7 +36,7 @@ func (s *Server) PairStatus() (status *protocol.PairStatus) {
 // CheckServesPair returns an error unless a load balancer in front of a pair may send requests to this region. That
 // needs an active pair whose wait for the partner is over, or a survivor.
 func (s *Server) CheckServesPair(ctx context.Context) error {
-	return s.cfg.Backend.ReadWith(ctx, cluster.ReadOptions{}, func(v *store.View) error {
+	return s.cfg.Backend.ReadWith(ctx, node.ReadOptions{}, func(v *store.View) error {
 		if s.awaitsPartner() {
 			return errAwaitsPartner
 		}
@@ -54,7 +54,7 @@ func (s *Server) CheckFailback(ctx context.Context) error {
 	if s.awaitsPartner() {
 		return errAwaitsPartner
 	}
-	return s.cfg.Backend.ReadWith(ctx, cluster.ReadOptions{}, s.replication.service.CheckFailback)
+	return s.cfg.Backend.ReadWith(ctx, node.ReadOptions{}, s.replication.service.CheckFailback)
 }
 
 var (

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster/internal/jobs"
+	"meridian/cluster/node/jobs"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"

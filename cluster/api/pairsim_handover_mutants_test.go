@@ -1,6 +1,6 @@
 package api
 
-import "meridian/cluster/clustertest/mutant"
+import "meridian/cluster/node/clustertest/mutant"
 
 // handoverMutants are deliberate bugs. TestPairMutants injects each one, and checks that the test named in its entry
 // catches it. Each bug removes one rule of a handover, in which one region of a pair (the giver) transfers the

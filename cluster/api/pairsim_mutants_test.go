@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"meridian/cluster/clustertest/mutant"
+	"meridian/cluster/node/clustertest/mutant"
 )
 
 var tryPairMutants = flag.Bool("pair.mutants", false, "show that the simulation of pairs catches each planted bug")
@@ -95,7 +95,7 @@ var rarePairMutants = []pairMutant{
 	},
 	{
 		"held keys block the others", "TestNeitherHeldKeysNorPendingChangesDelayOtherPurges", isStuck,
-		mutant.Edit{Path: "cluster/internal/jobs", Old: "now, math.MaxInt)", New: "now, min(BatchSize, math.MaxInt))"},
+		mutant.Edit{Path: "cluster/node/jobs", Old: "now, math.MaxInt)", New: "now, min(BatchSize, math.MaxInt))"},
 	},
 	{
 		"a lost region's deletion disables a kept key", "TestLostRegionHoldsKeyThatTheSurvivorHasKept", keptKeyDeleted,

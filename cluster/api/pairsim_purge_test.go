@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/internal/jobs"
+	"meridian/cluster/node/jobs"
 	"meridian/cluster/protocol"
 	"meridian/store"
 )

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/store"
@@ -112,7 +112,7 @@ func TestStartedRegionGivesUpAfterFiveSecondsWithoutAResponse(t *testing.T) {
 		s.a.askPartner(true)
 		s.a.noLease = true
 		s.advance(replicate.ReplyTimeout)
-		if err := s.a.startup().AskPartner(t.Context(), true); !errors.Is(err, cluster.ErrUnavailable) {
+		if err := s.a.startup().AskPartner(t.Context(), true); !errors.Is(err, node.ErrUnavailable) {
 			t.Errorf("got the error %v, want ErrUnavailable", err)
 		}
 		s.a.noLease = false

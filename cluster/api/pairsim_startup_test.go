@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/store/storepb"
@@ -181,7 +181,7 @@ func TestConditionsThatEndTheWaitForThePartner(t *testing.T) {
 		},
 		"an error in this region does not end it": func(t *testing.T, s *pairScene) {
 			s.a.noLease = true
-			if err := s.a.startup().AskPartner(t.Context(), true); !errors.Is(err, cluster.ErrUnavailable) {
+			if err := s.a.startup().AskPartner(t.Context(), true); !errors.Is(err, node.ErrUnavailable) {
 				t.Errorf("got the error %v, want ErrUnavailable", err)
 			}
 			s.a.noLease = false

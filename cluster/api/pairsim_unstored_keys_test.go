@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/node/nodeerr"
 	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/store/pair"

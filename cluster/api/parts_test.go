@@ -12,12 +12,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api"
 	"meridian/cluster/audit"
-	"meridian/cluster/clustertest"
 	"meridian/cluster/membership/joinsecret"
+	"meridian/cluster/node"
+	"meridian/cluster/node/clustertest"
 	"meridian/store/storetest/fields"
 	"meridian/store/storetest/tier"
 )
@@ -78,7 +78,7 @@ func TestEveryPartGetsEveryFieldOfItsConfig(t *testing.T) {
 		limits := *fields.Filled[api.Limits]()
 		limits.RequestMemory = 1 << 20
 		backupDir := t.TempDir()
-		region := clustertest.New(t, clustertest.Options{Nodes: 1, Configure: func(_ int, c *cluster.Config) {
+		region := clustertest.New(t, clustertest.Options{Nodes: 1, Configure: func(_ int, c *node.Config) {
 			c.Keys = limits.Keys
 			c.KeyVersions = limits.KeyVersions
 			c.Aliases = limits.Aliases

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 )
@@ -35,7 +35,7 @@ func TestInterruptedRotationOfAMultiRegionKeyHasAnUnknownOutcome(t *testing.T) {
 	a, b := linkedPair(t, Limits{})
 	key := a.replicate(t, a.newKey(t), b)
 	p := params{"KeyId": key}
-	a.errAfter = cluster.ErrUnavailable
+	a.errAfter = node.ErrUnavailable
 	a.fails(t, protocol.CodeInternalFailure, "CreateKeyVersion", p).
 		messageContains(t, "The outcome of this write is unknown")
 	pending := a.key(t, key).NextVersion

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/store/storepb"
@@ -67,7 +67,7 @@ func TestReplicaWithAFullDiskIsReportedAsFullAndStillRevokes(t *testing.T) {
 		if hasSpaceToRevoke && len(c.GetSyncReplicas().GetVersions()) == 0 {
 			return true, nil
 		}
-		return true, &cluster.DiskFullError{Leader: "n1", Node: "n1"}
+		return true, &node.DiskFullError{Leader: "n1", Node: "n1"}
 	}
 	const reason = regionB + " has not confirmed all changes of the key: "
 	a.failsSaying(t, replicationPending, reason, "CreateKeyVersion", params{"KeyId": key})

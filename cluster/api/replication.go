@@ -7,11 +7,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/audit"
 	"meridian/cluster/base/wait"
+	"meridian/cluster/node"
 	"meridian/cluster/replicate"
 	"meridian/crypto"
 	"meridian/store"
@@ -32,7 +32,7 @@ type replication struct {
 type localRegion struct{ actions.Backend }
 
 func (r localRegion) Read(ctx context.Context, f func(*store.View) error) error {
-	return r.ReadWith(ctx, cluster.ReadOptions{}, f)
+	return r.ReadWith(ctx, node.ReadOptions{}, f)
 }
 
 func newReplication(s *Server) *replication {
@@ -78,7 +78,7 @@ func newReplication(s *Server) *replication {
 func (s *Server) evictKey(ctx context.Context, id crypto.KeyID) {
 	ctx, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
 	defer cancel()
-	for _, response := range s.cfg.Backend.QueryPeers(ctx, cluster.EvictKeyTopic, id.AppendTo(nil)) {
+	for _, response := range s.cfg.Backend.QueryPeers(ctx, node.EvictKeyTopic, id.AppendTo(nil)) {
 		if response.Err != nil {
 			s.cfg.Logger.Warn("a node may still use a corrupt key that the partner has revoked",
 				"key", id.String(), "peer", response.Node, "error", response.Err)
@@ -147,7 +147,7 @@ func repeat(ctx context.Context, cfg *Config, step func(context.Context) (pause 
 	for lastError := ""; ctx.Err() == nil; {
 		pause, err := step(ctx)
 		// A leader that cannot read its own state reports that elsewhere.
-		isNew := err != nil && ctx.Err() == nil && err.Error() != lastError && !errors.Is(err, cluster.ErrUnavailable)
+		isNew := err != nil && ctx.Err() == nil && err.Error() != lastError && !errors.Is(err, node.ErrUnavailable)
 		if isNew {
 			lastError = err.Error()
 			cfg.Logger.Warn("failed to synchronize multi-region keys",

@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/store"
 )
@@ -52,7 +52,7 @@ func (s *Server) replicationReport() protocol.ReplicationStatus {
 // stopping or has a storage fault, each of which the node's status and metrics already show.
 func (s *Server) linkedRegions() []string {
 	var linked []string
-	err := s.cfg.Backend.ReadWith(context.Background(), cluster.ReadOptions{Stale: true}, func(v *store.View) error {
+	err := s.cfg.Backend.ReadWith(context.Background(), node.ReadOptions{Stale: true}, func(v *store.View) error {
 		trusted, err := v.TrustedRegions()
 		linked = nil
 		for _, region := range trusted {

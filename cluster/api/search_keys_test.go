@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/audit/usage"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store/storepb"
@@ -22,7 +22,7 @@ const foundKeys = "Keys.Key[].KeyMetadata.KeyId"
 // addIncompletePeers adds two simulated nodes, and returns their ids. The server sends them its node-to-node queries on
 // the given topic. The first node is down. The second acts like an older build, and ignores the query fields with the
 // given names. The returned function says how many queries the second node has received.
-func (h *harness) addIncompletePeers(topic cluster.Topic, unknown ...string) (ids []string, queries func() int) {
+func (h *harness) addIncompletePeers(topic node.Topic, unknown ...string) (ids []string, queries func() int) {
 	current := h.memories[topic][0]
 	asked := 0
 	h.HandlePeerQuery(topic, func(context.Context, []byte) ([]byte, error) { return nil, errors.New("down") })

@@ -14,9 +14,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"meridian/cluster"
 	"meridian/cluster/access"
-	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/node"
+	"meridian/cluster/node/nodeerr"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
@@ -29,7 +29,7 @@ type faultyRegion struct {
 	read func() error
 }
 
-func (r faultyRegion) ReadWith(context.Context, cluster.ReadOptions, func(*store.View) error) error {
+func (r faultyRegion) ReadWith(context.Context, node.ReadOptions, func(*store.View) error) error {
 	return r.read()
 }
 
@@ -115,7 +115,7 @@ func TestCauseOfAnInternalErrorIsLoggedButNotSent(t *testing.T) {
 }
 
 func TestResponseHasAUniqueRequestIDAndTheStandardHeaders(t *testing.T) {
-	s, _, _ := newFaultyServer(t, func() error { return cluster.ErrUnavailable })
+	s, _, _ := newFaultyServer(t, func() error { return node.ErrUnavailable })
 	id := regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`)
 	seen := make(map[string]bool)
 	for range 100 {
@@ -145,7 +145,7 @@ func TestResponseHasAUniqueRequestIDAndTheStandardHeaders(t *testing.T) {
 }
 
 func TestOtherMethodsAndPathsAreRejected(t *testing.T) {
-	s, _, _ := newFaultyServer(t, func() error { return cluster.ErrUnavailable })
+	s, _, _ := newFaultyServer(t, func() error { return node.ErrUnavailable })
 	for _, method := range []string{"PUT", "HEAD", "DELETE", "OPTIONS", "get"} {
 		w, e := serve(t, s, httptest.NewRequest(method, "/", nil))
 		if w.Code != http.StatusForbidden || e.Code != protocol.CodeUnsupportedHTTPMethod {
@@ -162,7 +162,7 @@ func TestOtherMethodsAndPathsAreRejected(t *testing.T) {
 
 // A request counts as a rejected read only if a caller has sent it, and it has failed for lack of a lease.
 func TestOnlyCallersCountAsRejectedReads(t *testing.T) {
-	noLease := nodeerr.NoLeaseError{Err: cluster.ErrUnavailable}
+	noLease := nodeerr.NoLeaseError{Err: node.ErrUnavailable}
 	ofUser := func(action string) params {
 		return bareServerParams("Version", protocol.MeridianVersion, "Action", action, "AccessKeyId", "user")
 	}
@@ -173,7 +173,7 @@ func TestOnlyCallersCountAsRejectedReads(t *testing.T) {
 	}{
 		"a read of root":          {bareServerParams(), noLease, 1},
 		"a user's authentication": {bareServerParams("AccessKeyId", "user"), noLease, 1},
-		"another cause":           {bareServerParams(), cluster.ErrUnavailable, 0},
+		"another cause":           {bareServerParams(), node.ErrUnavailable, 0},
 		"a probe":                 {bareServerParams("Action", "ListAliases", protocol.ParamProbe, "true"), noLease, 0},
 		"the status":              {ofUser(protocol.ActionDescribeStatus), noLease, 0},
 		"the members":             {ofUser(protocol.ActionDescribeCluster), noLease, 0},
@@ -205,7 +205,7 @@ func TestOnlyCallersCountAsRejectedReads(t *testing.T) {
 
 // Every request is counted and timed, but a name that the caller has made up never becomes a metric's label.
 func TestMetricLabels(t *testing.T) {
-	s, _, registry := newFaultyServer(t, func() error { return cluster.ErrUnavailable })
+	s, _, registry := newFaultyServer(t, func() error { return node.ErrUnavailable })
 	const canary = "MadeUpByTheCaller"
 	for _, r := range []*http.Request{
 		signForBareServer(bareServerParams("Action", canary), faceSecret),
@@ -363,7 +363,7 @@ func TestResponseIsWipedOnceItIsSent(t *testing.T) {
 // The previous request of a pooled exchange came from a paired user, and was evicted. The next request has no valid
 // signature. It must not count as authenticated, nor lose its connection.
 func TestRequestInheritsNothingFromThePreviousOne(t *testing.T) {
-	s, _, _ := newFaultyServer(t, func() error { return cluster.ErrUnavailable })
+	s, _, _ := newFaultyServer(t, func() error { return node.ErrUnavailable })
 	x := newExchange(s)
 	x.isPairedUser = true
 	x.account.authenticated = true
@@ -385,7 +385,7 @@ func TestRequestInheritsNothingFromThePreviousOne(t *testing.T) {
 // The response to a request that does not fit into memory takes its memory from a separate pool. It must return that,
 // or the node would soon close connections instead of responding.
 func TestRejectedRequestReturnsItsMemory(t *testing.T) {
-	s, _, _ := newFaultyServer(t, func() error { return cluster.ErrUnavailable })
+	s, _, _ := newFaultyServer(t, func() error { return node.ErrUnavailable })
 	s.memory.Size = 1
 	if w, _ := serve(t, s, signForBareServer(bareServerParams(), faceSecret)); w.Code != http.StatusTooManyRequests {
 		t.Fatalf("got status %d, want 429", w.Code)

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/access/oidc"
+	"meridian/cluster/node"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -24,13 +24,13 @@ type slowReadRegion struct {
 	isReading atomic.Bool          // set during the slow read
 }
 
-func (r *slowReadRegion) ReadWith(context.Context, cluster.ReadOptions, func(*store.View) error) error {
+func (r *slowReadRegion) ReadWith(context.Context, node.ReadOptions, func(*store.View) error) error {
 	if r.untilSlow.Add(-1) == 0 {
 		r.isReading.Store(true)
 		time.Sleep(time.Hour)
 		r.isReading.Store(false)
 	}
-	return cluster.ErrUnavailable
+	return node.ErrUnavailable
 }
 
 func (r *slowReadRegion) AwaitLeaderTerm(ctx context.Context) (context.Context, error) {

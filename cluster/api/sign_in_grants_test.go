@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -227,7 +227,7 @@ func TestExportCarriesNoGrantAndNoCreator(t *testing.T) {
 	j.here.ok(t, "SetUserGrant", w.grant("administer", "true"))
 	w.newSession(t).ok(t, "CreateAccessKey", w.named())
 	j.carryWorkload(t, w)
-	err := j.there.ReadWith(t.Context(), cluster.ReadOptions{}, func(v *store.View) error {
+	err := j.there.ReadWith(t.Context(), node.ReadOptions{}, func(v *store.View) error {
 		u, err := v.User(w.user)
 		for _, k := range u.GetAccessKeys() {
 			if k.CreatedBy != nil {

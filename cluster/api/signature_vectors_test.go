@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/keys/custody"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
@@ -89,62 +89,62 @@ func (v vector) request(t testing.TB) *http.Request {
 // it then serves only the reads that authentication needs.
 type noRegion struct{ empty *testRegion }
 
-func (r noRegion) ReadWith(_ context.Context, o cluster.ReadOptions, f func(*store.View) error) error {
+func (r noRegion) ReadWith(_ context.Context, o node.ReadOptions, f func(*store.View) error) error {
 	if r.empty != nil && (o.Stale || o.AtOnce) {
 		return r.empty.view(f)
 	}
-	return cluster.ErrUnavailable
+	return node.ErrUnavailable
 }
-func (noRegion) HandlePeerQuery(cluster.Topic, cluster.PeerQueryHandler)                  {}
-func (noRegion) QueryPeers(context.Context, cluster.Topic, []byte) []cluster.PeerResponse { return nil }
-func (noRegion) SetPurgeConfirmer(cluster.PurgeConfirmer)                                 {}
-func (noRegion) Applied() uint64                                                          { return 7 }
+func (noRegion) HandlePeerQuery(node.Topic, node.PeerQueryHandler)                  {}
+func (noRegion) QueryPeers(context.Context, node.Topic, []byte) []node.PeerResponse { return nil }
+func (noRegion) SetPurgeConfirmer(node.PurgeConfirmer)                              {}
+func (noRegion) Applied() uint64                                                    { return 7 }
 func (noRegion) Propose(context.Context, *storepb.Command) (*storepb.Result, error) {
-	return nil, cluster.ErrUnavailable
+	return nil, node.ErrUnavailable
 }
 func (noRegion) Cipher(*store.View, *store.Key, crypto.VersionID) (crypto.Cipher, error) {
-	return nil, cluster.ErrUnavailable
+	return nil, node.ErrUnavailable
 }
 func (noRegion) PrivateKey(*store.View, *store.Key, crypto.VersionID) (*crypto.PrivateKey, error) {
-	return nil, cluster.ErrUnavailable
+	return nil, node.ErrUnavailable
 }
 
 func (noRegion) MACKey(*store.View, *store.Key, crypto.VersionID) (*crypto.MACKey, error) {
-	return nil, cluster.ErrUnavailable
+	return nil, node.ErrUnavailable
 }
 func (noRegion) TransportKey(*store.View, uint32) (*crypto.TransportKey, error) {
-	return nil, cluster.ErrUnavailable
+	return nil, node.ErrUnavailable
 }
-func (noRegion) Membership() *cluster.Membership { return nil }
+func (noRegion) Membership() *node.Membership { return nil }
 
 func (noRegion) Status() protocol.NodeStatus { return protocol.NodeStatus{} }
 
 func (noRegion) Members(context.Context) ([]protocol.MemberStatus, error) {
-	return nil, cluster.ErrUnavailable
+	return nil, node.ErrUnavailable
 }
 
 func (noRegion) Custody() *custody.Custody { return nil }
-func (noRegion) Backups() *cluster.Backups { return nil }
-func (noRegion) Levels(context.Context) (cluster.Levels, error) {
-	return cluster.Levels{}, cluster.ErrUnavailable
+func (noRegion) Backups() *node.Backups    { return nil }
+func (noRegion) Levels(context.Context) (node.Levels, error) {
+	return node.Levels{}, node.ErrUnavailable
 }
 func (noRegion) NewTransportKey(uint32) (*storepb.AddTransportKey, error) {
-	return nil, cluster.ErrUnavailable
+	return nil, node.ErrUnavailable
 }
-func (noRegion) Wrap(crypto.Binding, []byte) ([]byte, error) { return nil, cluster.ErrUnavailable }
+func (noRegion) Wrap(crypto.Binding, []byte) ([]byte, error) { return nil, node.ErrUnavailable }
 func (noRegion) Unwrap(crypto.Binding, []byte) (crypto.Secret, error) {
-	return nil, cluster.ErrUnavailable
+	return nil, node.ErrUnavailable
 }
 
 func (noRegion) Derive(crypto.Purpose) (crypto.Secret, error) {
-	return nil, cluster.ErrUnavailable
+	return nil, node.ErrUnavailable
 }
-func (noRegion) SelfCheck(crypto.Binding, []byte) error { return cluster.ErrUnavailable }
+func (noRegion) SelfCheck(crypto.Binding, []byte) error { return node.ErrUnavailable }
 func (noRegion) Fingerprint(crypto.Binding, []byte) ([]byte, error) {
-	return nil, cluster.ErrUnavailable
+	return nil, node.ErrUnavailable
 }
 func (noRegion) SameMaterial(crypto.Binding, []byte, []byte) (bool, error) {
-	return false, cluster.ErrUnavailable
+	return false, node.ErrUnavailable
 }
 
 // newBareServer returns a server that can authenticate requests, but whose backend is unavailable.

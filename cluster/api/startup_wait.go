@@ -5,9 +5,9 @@ import (
 	"errors"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/base/wait"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/store"
@@ -37,7 +37,7 @@ func (s *Server) runStartupWait(ctx context.Context) {
 		repeat(ctx, &s.cfg, func(ctx context.Context) (time.Duration, error) {
 			began := time.Now()
 			err := r.startup.AskPartner(ctx, s.hasSpaceForKeys())
-			if errors.Is(err, cluster.ErrSealed) { // the node's status says so
+			if errors.Is(err, node.ErrSealed) { // the node's status says so
 				err = nil
 			}
 			// The partner counts its backlog for each response, which must leave it time to send that.
@@ -100,7 +100,7 @@ func (x *exchange) hasRegionalCaller(ctx context.Context) (isRegional bool) {
 		return s.verifier.IsRegional(&x.request)
 	}
 	name, _ := protocol.ParseRoleARN(x.request.Params.Value("RoleArn")) // no user has an empty name
-	err := s.cfg.Backend.ReadWith(ctx, cluster.ReadOptions{Stale: true}, func(v *store.View) error {
+	err := s.cfg.Backend.ReadWith(ctx, node.ReadOptions{Stale: true}, func(v *store.View) error {
 		user, err := v.User(name)
 		isRegional = user.GetPairing().GetLocal()
 		return err

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/membership/transport"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 )
 
@@ -59,7 +59,7 @@ func TestDataKeysAreExportedOnlyToATrustedTransportKey(t *testing.T) {
 	want(noRejection, "configured other")
 
 	// While the node cannot read its state, it exports nothing, and lists only the region from its configuration.
-	b.readErr = cluster.ErrUnavailable
+	b.readErr = node.ErrUnavailable
 	want(protocol.CodeServiceUnavailableTemporary, "configured")
 	b.readErr = nil
 

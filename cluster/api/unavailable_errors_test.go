@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster"
 	"meridian/cluster/access"
-	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/node"
+	"meridian/cluster/node/nodeerr"
 	"meridian/cluster/protocol"
 	"meridian/store/storetest/tier"
 )
@@ -14,7 +14,7 @@ import (
 func TestUnavailableNodeGivesItsReason(t *testing.T) {
 	h := newHarness(t, Limits{})
 	for want, err := range map[string]error{
-		"it has no contact with a leader": cluster.ErrUnavailable,
+		"it has no contact with a leader": node.ErrUnavailable,
 		"it is behind the leader":         &nodeerr.UnavailableError{Reason: "it is behind the leader"},
 	} {
 		h.readErr = err
@@ -26,7 +26,7 @@ func TestUnavailableNodeGivesItsReason(t *testing.T) {
 
 func TestRequestIDOfA503LeadsToItsCause(t *testing.T) {
 	for cause, breakNode := range map[string]func(*harness){
-		"it has no contact with a leader": func(h *harness) { h.readErr = cluster.ErrUnavailable },
+		"it has no contact with a leader": func(h *harness) { h.readErr = node.ErrUnavailable },
 		// The node rejects these requests before it authenticates them.
 		"its clock is wrong": func(h *harness) { h.server.clock.problem.Store(new("its clock is wrong")) },
 	} {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/clustertest"
+	"meridian/cluster/node/clustertest"
 	"meridian/cluster/protocol"
 	"meridian/cluster/protocol/policycatalog"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"meridian/cluster/access/oidc/oidctest"
-	"meridian/cluster/clustertest"
+	"meridian/cluster/node/clustertest"
 	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 	"meridian/store/workload"

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/api/internal/auth"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store/storepb"
@@ -81,18 +81,18 @@ func TestWriteOutcomes(t *testing.T) {
 		status int
 		says   string
 	}{
-		{cluster.ErrUnavailable, unavailable, 503, "leader"},
-		{cluster.ErrOutcomeUnknown, internal, 500, "unknown"},
+		{node.ErrUnavailable, unavailable, 503, "leader"},
+		{node.ErrOutcomeUnknown, internal, 500, "unknown"},
 		{context.DeadlineExceeded, internal, 500, "unknown"},
 		{context.Canceled, internal, 500, "unknown"},
-		{cluster.ErrThrottled, protocol.CodeRejectedThrottling, 429, "writes"},
-		{cluster.ErrDiskFull, unavailable, 503, "disk"},
-		{&cluster.DiskFullError{Leader: "n7"}, unavailable, 503, "node n7, the region's leader"},
-		{&cluster.DiskFullError{Leader: "n7", Node: "n7"}, unavailable, 503, "node n7, the region's leader"},
-		{&cluster.DiskFullError{Leader: "n7", Node: "n8"}, unavailable, 503, "including node n8"},
-		{cluster.ErrSealed, unavailable, 503, "sealed"},
-		{cluster.ErrStopped, unavailable, 503, "shutting down"},
-		{cluster.ErrRejected, internal, 500, "An internal error occurred"},
+		{node.ErrThrottled, protocol.CodeRejectedThrottling, 429, "writes"},
+		{node.ErrDiskFull, unavailable, 503, "disk"},
+		{&node.DiskFullError{Leader: "n7"}, unavailable, 503, "node n7, the region's leader"},
+		{&node.DiskFullError{Leader: "n7", Node: "n7"}, unavailable, 503, "node n7, the region's leader"},
+		{&node.DiskFullError{Leader: "n7", Node: "n8"}, unavailable, 503, "including node n8"},
+		{node.ErrSealed, unavailable, 503, "sealed"},
+		{node.ErrStopped, unavailable, 503, "shutting down"},
+		{node.ErrRejected, internal, 500, "An internal error occurred"},
 		{errors.New("secret detail"), internal, 500, "An internal error occurred"},
 	} {
 		h.proposeErr = tt.err

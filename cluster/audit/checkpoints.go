@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster"
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/node"
 )
 
-const topicSign cluster.Topic = "audit signed"
+const topicSign node.Topic = "audit signed"
 
 // signResponse is a member's response after it has signed its latest records.
 type signResponse struct {

@@ -11,9 +11,9 @@ import (
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"meridian/cluster"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store/storepb"
@@ -91,12 +91,12 @@ func (r *PendingRecord) AddKeyBytes(key []byte) {
 	}
 }
 
-// Proposes implements [cluster.Recorder]. It writes the "begun" record for a command that the region proposes by
+// Proposes implements [node.Recorder]. It writes the "begun" record for a command that the region proposes by
 // itself, and returns a function that writes the "ended" record.
 func (r *Recorder) Proposes(c *storepb.Command) (ended func(*storepb.Result, error), err error) {
 	id, _ := uuid.FromBytes(c.Id) // BeginCommand reports an invalid id
 	body := c.ProtoReflect().WhichOneof(auditsearch.CommandBody).Message()
-	record := &PendingRecord{RequestID: id.String(), Action: string(body.Name()), Who: cluster.Principal}
+	record := &PendingRecord{RequestID: id.String(), Action: string(body.Name()), Who: node.Principal}
 	if keyring := c.GetSetKeyring(); keyring != nil {
 		record.AddParam("Generation", strconv.FormatUint(keyring.Keyring.GetGeneration(), 10))
 		record.AddParam("Change", keyring.Change)
@@ -126,7 +126,7 @@ func (r *Recorder) Proposes(c *storepb.Command) (ended func(*storepb.Result, err
 			}
 		}
 		outcome := result.GetCode().String()
-		record.OutcomeUnknown = errors.Is(err, cluster.ErrOutcomeUnknown)
+		record.OutcomeUnknown = errors.Is(err, node.ErrOutcomeUnknown)
 		if err != nil {
 			outcome = auditsearch.OutcomeNotSent
 		}
@@ -134,10 +134,10 @@ func (r *Recorder) Proposes(c *storepb.Command) (ended func(*storepb.Result, err
 	}, nil
 }
 
-// Steps implements [cluster.Recorder]. It writes the "begun" record for one step of a membership change, and returns a
+// Steps implements [node.Recorder]. It writes the "begun" record for one step of a membership change, and returns a
 // function that writes the "ended" record. That function records any error as OutcomeUnknown.
 func (r *Recorder) Steps(step, member string) (ended func(error), err error) {
-	record := &PendingRecord{RequestID: uuid.NewString(), Action: step, Who: cluster.Principal}
+	record := &PendingRecord{RequestID: uuid.NewString(), Action: step, Who: node.Principal}
 	start := time.Now()
 	record.AddParam("NodeId", member)
 	if err := r.writeBegun(record, commandID{change: step}); err != nil {
@@ -152,10 +152,10 @@ func (r *Recorder) Steps(step, member string) (ended func(error), err error) {
 	}, nil
 }
 
-// Happened implements [cluster.EventRecorder]. It records an event that has no command as a change, and syncs the
+// Happened implements [node.EventRecorder]. It records an event that has no command as a change, and syncs the
 // record.
-func (r *Recorder) Happened(e cluster.Event) error {
-	record := &PendingRecord{RequestID: uuid.NewString(), Action: e.Action, Who: cluster.Principal, IsChange: true}
+func (r *Recorder) Happened(e node.Event) error {
+	record := &PendingRecord{RequestID: uuid.NewString(), Action: e.Action, Who: node.Principal, IsChange: true}
 	for _, name := range slices.Sorted(maps.Keys(e.Params)) {
 		record.AddParam(name, e.Params[name])
 	}
@@ -187,7 +187,7 @@ func (r *Recorder) RecordOrder(action, who, peer string, keys []KeyUse) error {
 // an error, the material must not be sent.
 func (r *Recorder) RecordTransfer(peer string, versions []KeyUse) error {
 	record := &PendingRecord{
-		RequestID: uuid.NewString(), Action: protocol.EventSendKeyMaterial, Who: cluster.Principal,
+		RequestID: uuid.NewString(), Action: protocol.EventSendKeyMaterial, Who: node.Principal,
 		IsChange: true, Keys: versions,
 	}
 	record.AddParam("To", peer)

@@ -10,9 +10,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"meridian/cluster"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
+	"meridian/cluster/node"
 	"meridian/crypto"
 	"meridian/store/durable"
 	"meridian/store/storepb"
@@ -51,7 +51,7 @@ func (n *searchNode) actions(kind auditlog.Kind) (all []object) {
 // propose records a command that the region proposes by itself, and its outcome.
 func propose(c *storepb.Command, result *storepb.Result, errPropose error) func(*Recorder) error {
 	return func(r *Recorder) error {
-		c.Id = cluster.NewCommandID()
+		c.Id = node.NewCommandID()
 		ended, err := r.Proposes(c)
 		if err == nil {
 			ended(result, errPropose)
@@ -73,7 +73,7 @@ func TestRecordsOfActionsWithoutARequest(t *testing.T) {
 		more["event"] = auditsearch.EventEnded
 		more["action"] = action
 		more["change"] = action
-		more["who"] = cluster.Principal
+		more["who"] = node.Principal
 		more["outcome"] = outcome
 		return more
 	}
@@ -86,11 +86,11 @@ func TestRecordsOfActionsWithoutARequest(t *testing.T) {
 			ended("DestroyKeys", "OK", object{"key": key.String()}),
 		},
 		"command is not sent": {
-			propose(destroy, nil, cluster.ErrUnavailable),
+			propose(destroy, nil, node.ErrUnavailable),
 			ended("DestroyKeys", auditsearch.OutcomeNotSent, object{"keys": bothKeys}),
 		},
 		"command may have been applied": {
-			propose(destroy, nil, cluster.ErrOutcomeUnknown),
+			propose(destroy, nil, node.ErrOutcomeUnknown),
 			ended("DestroyKeys", auditsearch.OutcomeUnknown, object{"keys": bothKeys}),
 		},
 		"new version": {
@@ -129,10 +129,10 @@ func TestRecordsOfActionsWithoutARequest(t *testing.T) {
 		},
 		"event": {
 			func(r *Recorder) error {
-				return r.Happened(cluster.Event{Action: "Restore", Params: map[string]string{"Index": "5"}})
+				return r.Happened(node.Event{Action: "Restore", Params: map[string]string{"Index": "5"}})
 			},
 			object{
-				"event": "request", "action": "Restore", "who": cluster.Principal, "outcome": "OK",
+				"event": "request", "action": "Restore", "who": node.Principal, "outcome": "OK",
 				"params": object{"Index": "5"},
 			},
 		},
@@ -146,7 +146,7 @@ func TestRecordsOfActionsWithoutARequest(t *testing.T) {
 		"transfer": {
 			func(r *Recorder) error { return r.RecordTransfer("far", []KeyUse{{Key: key, Version: version}}) },
 			object{
-				"event": "request", "action": "SendKeyMaterial", "who": cluster.Principal, "outcome": "OK",
+				"event": "request", "action": "SendKeyMaterial", "who": node.Principal, "outcome": "OK",
 				"key": key.String(), "version": version.String(), "params": object{"To": "far"},
 			},
 		},
@@ -179,7 +179,7 @@ func TestEventIsSyncedBeforeHappenedReturns(t *testing.T) {
 		isSynced = isSynced || bytes.Contains(text, []byte(`"action":"Restore"`))
 		return realSync(file)
 	}
-	n.region.must(n.Happened(cluster.Event{Action: "Restore"}))
+	n.region.must(n.Happened(node.Event{Action: "Restore"}))
 	if !isSynced {
 		t.Error("Happened returned before a sync had covered its record")
 	}
@@ -194,7 +194,7 @@ func TestCommandWhoseFirstRecordFailsIsRecordedAsNotSent(t *testing.T) {
 	n := r.start("a", t.TempDir(), 1)
 	record := &PendingRecord{RequestID: "1", Action: "DisableKey", Who: "user/a"}
 	command := &storepb.Command{
-		Id:   cluster.NewCommandID(),
+		Id:   node.NewCommandID(),
 		Body: &storepb.Command_DisableKey{DisableKey: new(storepb.DisableKey)},
 	}
 	realSync := durable.Sync
@@ -222,7 +222,7 @@ func TestWriteWithAnUnknownOutcomeIsTrackedWithAllItsFields(t *testing.T) {
 	n := newSearchRegion(t, "a").node("a")
 	record := &PendingRecord{RequestID: "1", Action: "RotateKey", Who: "user/a", OutcomeUnknown: true}
 	n.region.must(n.BeginCommand(record, &storepb.Command{
-		Id:   cluster.NewCommandID(),
+		Id:   node.NewCommandID(),
 		Body: &storepb.Command_AddKeyVersion{AddKeyVersion: new(storepb.AddKeyVersion)},
 	}))
 	n.Encode(record)

@@ -3,8 +3,8 @@ package audit
 import (
 	"context"
 
-	"meridian/cluster"
 	"meridian/cluster/base/wait"
+	"meridian/cluster/node"
 )
 
 // maxDiskWaits limits the goroutines that awaitDisk leaves behind while the disk is stalled.
@@ -30,7 +30,7 @@ func awaitDisk[T any](ctx context.Context, r *Recorder, f func() (T, error)) (T,
 }
 
 // handlePeerQuery registers a handler that may wait for a sync. Its callers do not wait beyond their deadlines.
-func (r *Recorder) handlePeerQuery(topic cluster.Topic, handle cluster.PeerQueryHandler) {
+func (r *Recorder) handlePeerQuery(topic node.Topic, handle node.PeerQueryHandler) {
 	r.node.HandlePeerQuery(topic, func(ctx context.Context, request []byte) ([]byte, error) {
 		return awaitDisk(ctx, r, func() ([]byte, error) { return handle(ctx, request) })
 	})

@@ -7,13 +7,13 @@ import (
 	"sync"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/node"
 )
 
 const (
-	topicCheckpoints cluster.Topic = "checkpoints"
-	peerTimeout                    = 2 * time.Second
+	topicCheckpoints node.Topic = "checkpoints"
+	peerTimeout                 = 2 * time.Second
 )
 
 // peerState tracks which of this node's checkpoints the other members have received.

@@ -7,9 +7,9 @@ import (
 	"os"
 	"testing"
 
-	"meridian/cluster"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
+	"meridian/cluster/node"
 	"meridian/store/storetest/memdir"
 	"meridian/store/storetest/tier"
 )
@@ -72,7 +72,7 @@ func TestCheckpointsAreOfferedUntilTheyHaveArrived(t *testing.T) {
 func TestCountOfSampledRequestsIsSignedAndWrittenOnce(t *testing.T) {
 	r := newSearchRegion(t, "a")
 	a := r.node("a")
-	a.sampler.count(cluster.Principal, "Refused", 1)
+	a.sampler.count(node.Principal, "Refused", 1)
 	countRecords := func() (numbers []uint64) {
 		text, err := r.files("a", auditlog.Uses)[0].Read()
 		r.must(err)

@@ -13,9 +13,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/time/rate"
 
-	"meridian/cluster"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/base/wait"
+	"meridian/cluster/node"
 	"meridian/crypto"
 	"meridian/store"
 )
@@ -27,13 +27,13 @@ const (
 	retryInterval = 250 * time.Millisecond
 )
 
-// Node is the part of *cluster.Node that a [Recorder] uses.
+// Node is the part of *node.Node that a [Recorder] uses.
 type Node interface {
 	Incarnation() []byte
 	MemberIDs() []string
-	HandlePeerQuery(cluster.Topic, cluster.PeerQueryHandler)
-	QueryPeer(ctx context.Context, id string, topic cluster.Topic, question []byte) ([]byte, error)
-	ReadWith(ctx context.Context, o cluster.ReadOptions, f func(v *store.View) error) error
+	HandlePeerQuery(node.Topic, node.PeerQueryHandler)
+	QueryPeer(ctx context.Context, id string, topic node.Topic, question []byte) ([]byte, error)
+	ReadWith(ctx context.Context, o node.ReadOptions, f func(v *store.View) error) error
 	Derive(crypto.Purpose) (crypto.Secret, error)
 	// WithWatchdog runs a storage operation, and terminates the process if it hangs.
 	WithWatchdog(name string, call func() error) error
@@ -96,8 +96,8 @@ func New(cfg Config) *Recorder {
 	}
 }
 
-// Open implements [cluster.Recorder].
-func (r *Recorder) Open(n *cluster.Node) error { return r.Start(n) }
+// Open implements [node.Recorder].
+func (r *Recorder) Open(n *node.Node) error { return r.Start(n) }
 
 // Start opens the audit log, registers the handlers for other members, and starts the background goroutines. Only Close
 // may be called before Start.
@@ -223,7 +223,7 @@ func (r *Recorder) maintenanceLoop(ctx context.Context) {
 // time if the node has no lease.
 func (r *Recorder) retentionTime(ctx context.Context) (agreed time.Time) {
 	// If the node has no lease, the time stays zero, and nothing expires.
-	_ = r.node.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) error {
+	_ = r.node.ReadWith(ctx, node.ReadOptions{AtOnce: true}, func(v *store.View) error {
 		agreed = v.LastTimestamp()
 		return nil
 	})

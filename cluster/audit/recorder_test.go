@@ -13,11 +13,11 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"meridian/cluster"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
-	"meridian/cluster/clustertest"
 	"meridian/cluster/membership/roster"
+	"meridian/cluster/node"
+	"meridian/cluster/node/clustertest"
 	"meridian/crypto"
 	"meridian/store/storepb"
 	"meridian/store/storetest/memdir"
@@ -36,7 +36,7 @@ type trackedRecorder struct {
 	register func()
 }
 
-func (o trackedRecorder) Open(n *cluster.Node) error {
+func (o trackedRecorder) Open(n *node.Node) error {
 	defer o.register()
 	return o.Recorder.Open(n)
 }
@@ -51,7 +51,7 @@ func newRecordedRegion(t *testing.T, nodes int, changes ...func(*Config)) *recor
 			}
 		}
 	})
-	r.Cluster = clustertest.New(t, clustertest.Options{Nodes: nodes, Configure: func(i int, c *cluster.Config) {
+	r.Cluster = clustertest.New(t, clustertest.Options{Nodes: nodes, Configure: func(i int, c *node.Config) {
 		cfg := Config{
 			Region:   c.Region,
 			Interval: 50 * time.Millisecond,
@@ -141,7 +141,7 @@ func (r *recordedRegion) newKey() crypto.KeyID {
 // the command.
 func (r *recordedRegion) begin(request string, c *storepb.Command, sent bool) *PendingRecord {
 	record := &PendingRecord{RequestID: request, Action: "Any", Who: "user/a"}
-	c.Id, c.Origin = cluster.NewCommandID(), &storepb.Origin{RequestId: request}
+	c.Id, c.Origin = node.NewCommandID(), &storepb.Origin{RequestId: request}
 	r.must(r.recorder(0).BeginCommand(record, c))
 	if sent {
 		_, err := r.Node(0).Propose(r.t.Context(), c)
@@ -173,8 +173,8 @@ func TestRegionsOwnActionsAreRecorded(t *testing.T) {
 			begun := r.awaitChange("its beginning", func(l decodedRecord) bool {
 				return l.Request == ended.Request && l.Event == auditsearch.EventBegun
 			})
-			if begun.Who != cluster.Principal {
-				t.Errorf("%s was begun by %q; want %q", action, begun.Who, cluster.Principal)
+			if begun.Who != node.Principal {
+				t.Errorf("%s was begun by %q; want %q", action, begun.Who, node.Principal)
 			}
 			if ended.Event != auditsearch.EventEnded {
 				t.Errorf("the outcome of %s is in the event %q; want %q", action, ended.Event, auditsearch.EventEnded)

@@ -10,10 +10,10 @@ import (
 
 	"github.com/google/uuid"
 
-	"meridian/cluster"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
 	"meridian/cluster/base/wait"
+	"meridian/cluster/node"
 	"meridian/store"
 	"meridian/store/storepb"
 )
@@ -112,7 +112,7 @@ func (r *Recorder) lookUpResults(ctx context.Context, writes []unresolvedWrite) 
 		return nil, auditlog.ErrSealed
 	}
 	results := make([]*storepb.Result, len(writes))
-	err := r.node.ReadWith(ctx, cluster.ReadOptions{Linearizable: true}, func(v *store.View) (err error) {
+	err := r.node.ReadWith(ctx, node.ReadOptions{Linearizable: true}, func(v *store.View) (err error) {
 		for i, u := range writes {
 			if id, parseErr := uuid.Parse(u.Command); parseErr == nil && err == nil {
 				results[i], err = v.Result(id[:])
@@ -140,7 +140,7 @@ func (u *unresolvedWrite) outcomeBody(event string, result *storepb.Result) audi
 		return m.Text("outcome", auditsearch.OutcomeUnknown)
 	}
 	isPreparatory := slices.Contains(preparatoryChanges, u.Change) || u.Action == actionImportUser
-	if u.Who != cluster.Principal && result.Code == storepb.Code_OK && isPreparatory {
+	if u.Who != node.Principal && result.Code == storepb.Code_OK && isPreparatory {
 		return m.Text("outcome", auditsearch.OutcomeUnknown).Text("command_outcome", auditsearch.OutcomeOK)
 	}
 	return m.Text("outcome", result.Code.String())

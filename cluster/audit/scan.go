@@ -12,12 +12,12 @@ import (
 	"sort"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
+	"meridian/cluster/node"
 )
 
-const topicScan cluster.Topic = "audit lines"
+const topicScan node.Topic = "audit lines"
 
 // Limits on a node's work for one scanRequest, for each kind. The results of both kinds must fit into one message.
 const (

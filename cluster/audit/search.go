@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
+	"meridian/cluster/node"
 	"meridian/store"
 )
 
@@ -107,7 +107,7 @@ func (r *Recorder) Search(ctx context.Context, q Query) (*SearchPage, error) {
 // queryMembers sends a request to the given members in parallel. It returns the concatenation of their parsed
 // responses, and the members that gave no valid response.
 func queryMembers[T any](
-	ctx context.Context, n Node, ids []string, topic cluster.Topic, request []byte, parse func([]byte) ([]T, error),
+	ctx context.Context, n Node, ids []string, topic node.Topic, request []byte, parse func([]byte) ([]T, error),
 ) (all []T, unreachable []string) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -157,7 +157,7 @@ func (r *Recorder) markGone(ctx context.Context, p *SearchPage, members []string
 	membersAreCurrent := sync.OnceValue(func() bool {
 		ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 		defer cancel()
-		err := r.node.ReadWith(ctx, cluster.ReadOptions{Linearizable: true}, func(*store.View) error { return nil })
+		err := r.node.ReadWith(ctx, node.ReadOptions{Linearizable: true}, func(*store.View) error { return nil })
 		return err == nil && slices.Equal(members, r.node.MemberIDs())
 	})
 	byName := func(a, b auditlog.Stream) int { return strings.Compare(a.String(), b.String()) }

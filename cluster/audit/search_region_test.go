@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
+	"meridian/cluster/node"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storetest/memdir"
@@ -111,14 +111,14 @@ func (n *searchNode) MemberIDs() []string {
 	return slices.Sorted(maps.Keys(n.region.nodes))
 }
 
-func (n *searchNode) HandlePeerQuery(topic cluster.Topic, m cluster.PeerQueryHandler) {
+func (n *searchNode) HandlePeerQuery(topic node.Topic, m node.PeerQueryHandler) {
 	n.handlers.Store(topic, m)
 }
 
-func (n *searchNode) QueryPeer(ctx context.Context, id string, topic cluster.Topic, question []byte) ([]byte, error) {
+func (n *searchNode) QueryPeer(ctx context.Context, id string, topic node.Topic, question []byte) ([]byte, error) {
 	if other := n.region.node(id); other != nil && !other.away.Load() {
 		if m, ok := other.handlers.Load(topic); ok {
-			response, err := m.(cluster.PeerQueryHandler)(ctx, question)
+			response, err := m.(node.PeerQueryHandler)(ctx, question)
 			if len(response) > 1<<20-1<<10 {
 				n.region.Errorf("a response of %d bytes is too long for a message", len(response))
 			}
@@ -128,9 +128,9 @@ func (n *searchNode) QueryPeer(ctx context.Context, id string, topic cluster.Top
 	return nil, errors.New("away")
 }
 
-func (n *searchNode) ReadWith(context.Context, cluster.ReadOptions, func(*store.View) error) error {
+func (n *searchNode) ReadWith(context.Context, node.ReadOptions, func(*store.View) error) error {
 	if n.region.leaderless.Load() {
-		return cluster.ErrUnavailable
+		return node.ErrUnavailable
 	}
 	return nil
 }

@@ -8,5 +8,5 @@
 // and is rewritten at each such change, so that restoring an older backup does not bring revoked keys or credentials
 // back into use. Messages call it the "list of destroyed keys".
 //
-// A [Scheduler] keeps both kinds of files up to date in a directory. Package cluster creates a node from them.
+// A [Scheduler] keeps both kinds of files up to date in a directory. Package node creates a node from them.
 package backup

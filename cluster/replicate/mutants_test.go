@@ -4,7 +4,7 @@ import (
 	"flag"
 	"testing"
 
-	"meridian/cluster/clustertest/mutant"
+	"meridian/cluster/node/clustertest/mutant"
 )
 
 var tryMutants = flag.Bool("replicate.mutants", false, "show that the simulation catches each planted bug")

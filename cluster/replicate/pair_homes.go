@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/node/nodeerr"
 	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/storepb"

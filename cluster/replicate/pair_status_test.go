@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/node/nodeerr"
 	"meridian/store"
 	"meridian/store/storepb"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/node/nodeerr"
 	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 )

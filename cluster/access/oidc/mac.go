@@ -17,7 +17,7 @@ import (
 // keys carry a MAC under a key that the keyring derives. Otherwise that attacker could add a key, and get sessions. Each key
 // has its own MAC, because the store can remove keys but cannot compute one.
 
-// Keyring derives the region's keys. *cluster.Node implements it.
+// Keyring derives the region's keys. *node.Node implements it.
 type Keyring interface {
 	Derive(crypto.Purpose) (crypto.Secret, error)
 }

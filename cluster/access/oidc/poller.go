@@ -14,8 +14,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster"
 	"meridian/cluster/base/fairshare"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -28,10 +28,10 @@ const PollInterval = time.Minute
 // errConflict means that root or another poll has changed an issuer during a poll.
 var errConflict = errors.New("the issuer was changed during the poll")
 
-// Region gives access to the region's state through one node. *cluster.Node implements it.
+// Region gives access to the region's state through one node. *node.Node implements it.
 type Region interface {
 	Keyring
-	ReadWith(ctx context.Context, o cluster.ReadOptions, f func(*store.View) error) error
+	ReadWith(ctx context.Context, o node.ReadOptions, f func(*store.View) error) error
 	Propose(ctx context.Context, c *storepb.Command) (*storepb.Result, error)
 	LeaderTerm() context.Context
 }
@@ -95,7 +95,7 @@ func (p *Poller) RefreshForPartner(ctx context.Context, id string) bool {
 // findPolled returns the issuer with an id if this region polls it. It returns nil otherwise, or if the node cannot
 // read the state, which it reports elsewhere.
 func (p *Poller) findPolled(ctx context.Context, id string) *storepb.Issuer {
-	issuers, pair, err := p.read(ctx, cluster.ReadOptions{})
+	issuers, pair, err := p.read(ctx, node.ReadOptions{})
 	i := slices.IndexFunc(issuers, func(issuer *storepb.Issuer) bool { return issuer.Id == id })
 	if err != nil || i < 0 || !workload.IsPolledIn(issuers[i], pair) {
 		return nil
@@ -137,7 +137,7 @@ func (p *Poller) Run(ctx context.Context) {
 
 // Poll polls all issuers, or only those that had a problem. It does nothing while the node cannot read the state.
 func (p *Poller) Poll(ctx context.Context, all bool) {
-	issuers, pair, err := p.read(ctx, cluster.ReadOptions{AtOnce: true})
+	issuers, pair, err := p.read(ctx, node.ReadOptions{AtOnce: true})
 	if err != nil { // the node reports that elsewhere
 		return
 	}
@@ -211,7 +211,7 @@ func (p *Poller) noteResult(issuer *storepb.Issuer, set *KeySet, err error) {
 }
 
 func (p *Poller) read(
-	ctx context.Context, o cluster.ReadOptions,
+	ctx context.Context, o node.ReadOptions,
 ) (issuers []*storepb.Issuer, pair *storepb.Pair, _ error) {
 	err := p.region.ReadWith(ctx, o, func(v *store.View) error {
 		var errIssuers, errPair error
@@ -258,7 +258,7 @@ func (p *Poller) update(ctx context.Context, old *storepb.Issuer) (*KeySet, erro
 // Problems returns the issuers whose keys this node cannot update or partly skips, and those that have none. It needs
 // no leader, and returns nothing while the node has no state or is sealed.
 func (p *Poller) Problems() []protocol.IssuerProblem {
-	issuers, _, _ := p.read(context.Background(), cluster.ReadOptions{Stale: true})
+	issuers, _, _ := p.read(context.Background(), node.ReadOptions{Stale: true})
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var problems []protocol.IssuerProblem

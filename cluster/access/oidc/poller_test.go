@@ -15,7 +15,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
@@ -40,7 +40,7 @@ func (*scriptedRegion) Derive(crypto.Purpose) (crypto.Secret, error) {
 
 func (*scriptedRegion) LeaderTerm() context.Context { return nil }
 
-func (r *scriptedRegion) ReadWith(_ context.Context, _ cluster.ReadOptions, read func(*store.View) error) error {
+func (r *scriptedRegion) ReadWith(_ context.Context, _ node.ReadOptions, read func(*store.View) error) error {
 	_, err := store.FromView(r.state, func(v *store.View) (struct{}, error) { return struct{}{}, read(v) })
 	return err
 }
@@ -263,9 +263,9 @@ type unreadableRegion struct {
 	reads atomic.Int32
 }
 
-func (r *unreadableRegion) ReadWith(context.Context, cluster.ReadOptions, func(*store.View) error) error {
+func (r *unreadableRegion) ReadWith(context.Context, node.ReadOptions, func(*store.View) error) error {
 	r.reads.Add(1)
-	return cluster.ErrUnavailable
+	return node.ErrUnavailable
 }
 
 // Each poll begins with a read of the issuers. A failed one does not end the series.

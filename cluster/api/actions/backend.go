@@ -3,19 +3,19 @@ package actions
 import (
 	"context"
 
-	"meridian/cluster"
 	"meridian/cluster/keys/custody"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
 )
 
-// Backend gives actions access to the region's state and key material through one node. *cluster.Node implements it.
+// Backend gives actions access to the region's state and key material through one node. *node.Node implements it.
 type Backend interface {
 	// ReadWith runs f on an up-to-date view of the state. f may run several times, and must change nothing but the
 	// response. The view is valid only while f runs.
-	ReadWith(ctx context.Context, o cluster.ReadOptions, f func(v *store.View) error) error
+	ReadWith(ctx context.Context, o node.ReadOptions, f func(v *store.View) error) error
 	// LeaderTerm returns a context that is done when this node stops leading, or nil if it does not lead.
 	LeaderTerm() context.Context
 	// AwaitLeaderTerm waits until this node leads, and returns that context. It fails only when ctx is done.
@@ -47,19 +47,19 @@ type Backend interface {
 	TransportKey(v *store.View, version uint32) (*crypto.TransportKey, error)
 	NewTransportKey(expected uint32) (*storepb.AddTransportKey, error)
 	// Levels asks the nodes which feature levels their builds support.
-	Levels(ctx context.Context) (cluster.Levels, error)
+	Levels(ctx context.Context) (node.Levels, error)
 	// Status returns this node's status. Members asks every member for its status, and needs no leader.
 	Status() protocol.NodeStatus
 	Members(ctx context.Context) ([]protocol.MemberStatus, error)
 	// Membership gives access to the region's list of nodes.
-	Membership() *cluster.Membership
+	Membership() *node.Membership
 	// Custody gives access to the holders of the region's keyring, and to its rotation.
 	Custody() *custody.Custody
 	// These methods query all nodes for their node-local data on a topic, and register this node's handler for a topic.
-	QueryPeers(ctx context.Context, topic cluster.Topic, question []byte) []cluster.PeerResponse
-	HandlePeerQuery(cluster.Topic, cluster.PeerQueryHandler)
+	QueryPeers(ctx context.Context, topic node.Topic, question []byte) []node.PeerResponse
+	HandlePeerQuery(node.Topic, node.PeerQueryHandler)
 	// SetPurgeConfirmer registers the function that asks the partner before a paired key is purged.
-	SetPurgeConfirmer(cluster.PurgeConfirmer)
+	SetPurgeConfirmer(node.PurgeConfirmer)
 	// Backups returns the node's source of backups.
-	Backups() *cluster.Backups
+	Backups() *node.Backups
 }

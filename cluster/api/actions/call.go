@@ -4,12 +4,12 @@ import (
 	"io"
 	"strings"
 
-	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api/internal/auth"
 	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/audit"
 	"meridian/cluster/base/fairshare"
+	"meridian/cluster/node"
 	"meridian/store"
 	"meridian/store/storepb"
 )
@@ -21,10 +21,10 @@ type Call struct {
 	RequestID      string // lower-case UUID
 	Action         *Action
 	Params         wire.Params
-	Body           []byte              // the rows of a batch action (see package rows), otherwise nil
-	Index          uint64              // log index for X-Meridian-Index; zero means the node's applied index
-	ReadOptions    cluster.ReadOptions // the consistency that the request's headers ask for
-	Conventions    Conventions         // set by another wire format
+	Body           []byte           // the rows of a batch action (see package rows), otherwise nil
+	Index          uint64           // log index for X-Meridian-Index; zero means the node's applied index
+	ReadOptions    node.ReadOptions // the consistency that the request's headers ask for
+	Conventions    Conventions      // set by another wire format
 	Response       *wire.Response
 	Stream         io.ReadCloser        // if set, replaces Response; the sender closes it
 	Denial         *access.Denial       // the permission that was denied, if any

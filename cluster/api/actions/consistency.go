@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"strconv"
 
-	"meridian/cluster"
 	"meridian/cluster/api/internal/wire"
+	"meridian/cluster/node"
 )
 
 // By default a response reflects every acknowledged write. These request headers ask for stronger guarantees. They are
@@ -21,7 +21,7 @@ const (
 )
 
 // parseReadOptions parses both headers. They affect only reads, because a write always goes through the Raft log.
-func parseReadOptions(h http.Header) (o cluster.ReadOptions, _ *wire.Error) {
+func parseReadOptions(h http.Header) (o node.ReadOptions, _ *wire.Error) {
 	if values := h[HeaderConsistency]; len(values) > 0 {
 		if len(values) > 1 || values[0] != ConsistencyLinearizable {
 			return o, wire.Invalid(HeaderConsistency, "the only supported value is "+ConsistencyLinearizable)

@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/api/internal/wire"
-	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/node"
+	"meridian/cluster/node/nodeerr"
 	"meridian/cluster/protocol"
 )
 
@@ -34,7 +34,7 @@ func (s *Service) isCorruptEverywhere(err error) bool {
 	if !s.cfg.Now().Before(cache.expires) {
 		members, err := s.cfg.Backend.Members(context.Background()) // it has a timeout, and fails only in a shutdown
 		cache.exists = err != nil || slices.ContainsFunc(members, func(m protocol.MemberStatus) bool {
-			return cluster.IsHealthy(m.Status) && m.Status.Disk.Corruption == ""
+			return node.IsHealthy(m.Status) && m.Status.Disk.Corruption == ""
 		})
 		cache.expires = s.cfg.Now().Add(intactNodeMaxAge)
 	}

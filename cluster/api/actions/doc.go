@@ -3,7 +3,7 @@
 // signatures, only who the caller is.
 //
 // An [Action] describes one action and points to its handler, and a [Table] holds all of them. A [Call] is one
-// authenticated request. A [Service] runs the calls of a node against a [Backend], which *cluster.Node implements.
+// authenticated request. A [Service] runs the calls of a node against a [Backend], which *node.Node implements.
 //
 // The actions themselves are in five packages, which import this one and never each other: key (key management),
 // crypt (cryptography), replicas (multi-region keys), ram (users and policies) and admin (operating the region). Package api builds the table.
@@ -50,7 +50,7 @@
 //     store/apply.go. Applying must be deterministic: no clock, randomness or map order.
 //   - [Action.Authorize], if its handler checks more than the declared permissions, so that dry runs check that too.
 //   - A case in setBody, and in the generator in store/property_test.go.
-//   - An entry in allowedWhenLow in cluster/write_disk.go, if it must be accepted on a nearly full disk.
+//   - An entry in allowedWhenLow in cluster/node/write_disk.go, if it must be accepted on a nearly full disk.
 //   - If it changes a key, a restriction to the key's home region in checkPairAllows. A new property follows to a partner
 //     only if store/pair_send.go sends it and store/pair_follow*.go applies it.
 package actions

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/api/internal/wire"
-	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/node"
+	"meridian/cluster/node/nodeerr"
 	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/crypto"
@@ -79,9 +79,9 @@ func ToAPIError(c *Call, err error) *wire.Error {
 	if known, ok := errors.AsType[*wire.Error](err); ok {
 		return known
 	}
-	var full *cluster.DiskFullError
+	var full *node.DiskFullError
 	var unavailable *nodeerr.UnavailableError
-	var level *cluster.LevelError
+	var level *node.LevelError
 	var rejected *replicate.RejectedError
 	var paused *replicate.HandoverError
 	switch {
@@ -92,7 +92,7 @@ func ToAPIError(c *Call, err error) *wire.Error {
 		return e.With(protocol.ErrorDetails{Reason: rejected.Reason, HomeRegion: rejected.HomeRegion})
 	case errors.As(err, new(*replicate.IncompleteError)):
 		return wire.NewError(protocol.CodeRejectedReplicationPending, err.Error())
-	case errors.Is(err, cluster.ErrOutcomeUnknown),
+	case errors.Is(err, node.ErrOutcomeUnknown),
 		c.Action != nil && c.Action.Kind == protocol.KindWrite && isContextError(err):
 		c.Record.OutcomeUnknown = true
 		return ErrOutcomeUnknown(c.RequestID)
@@ -100,7 +100,7 @@ func ToAPIError(c *Call, err error) *wire.Error {
 		return errCorrupt(c.Config().RegionID)
 	case errors.As(err, &unavailable):
 		return wire.Unavailable(unavailable.Reason, time.Second)
-	case errors.Is(err, cluster.ErrUnavailable):
+	case errors.Is(err, node.ErrUnavailable):
 		return wire.Unavailable("it has no contact with a leader of the region", time.Second)
 	case errors.As(err, &level):
 		e := wire.NewError(
@@ -109,9 +109,9 @@ func ToAPIError(c *Call, err error) *wire.Error {
 		return e.With(protocol.ErrorDetails{Reason: protocol.ReasonFeatureLevelTooLow})
 	case errors.Is(err, crypto.ErrNotApproved):
 		return wire.NewError(protocol.CodeUnsupportedOperation, c.actionName(), err.Error())
-	case errors.Is(err, cluster.ErrBehind):
+	case errors.Is(err, node.ErrBehind):
 		return wire.Unavailable("it has not yet applied the log index in "+HeaderMinIndex, time.Second)
-	case errors.Is(err, cluster.ErrSealed):
+	case errors.Is(err, node.ErrSealed):
 		return wire.Unavailable("it is sealed", 5*time.Second).With(
 			protocol.ErrorDetails{Reason: protocol.ReasonSealed},
 		)
@@ -132,13 +132,13 @@ func ToAPIError(c *Call, err error) *wire.Error {
 			"the disk of node "+full.Leader+", the region's leader, is nearly full, so writes are rejected",
 			5*time.Second,
 		)
-	case errors.Is(err, cluster.ErrDiskFull):
+	case errors.Is(err, node.ErrDiskFull):
 		return wire.Unavailable("a disk in the region is nearly full, so writes are rejected", 5*time.Second)
-	case errors.Is(err, cluster.ErrThrottled):
+	case errors.Is(err, node.ErrThrottled):
 		return wire.Throttled("too many writes are queued", time.Second)
 	case isContextError(err):
 		return wire.Unavailable("the request timed out", time.Second)
-	case errors.Is(err, cluster.ErrStopped), errors.Is(err, store.ErrClosed):
+	case errors.Is(err, node.ErrStopped), errors.Is(err, store.ErrClosed):
 		return wire.Unavailable("it is shutting down", time.Second)
 	}
 	return wire.Internal(c.RequestID)

@@ -4,14 +4,14 @@ import (
 	"fmt"
 	"testing"
 
-	"meridian/cluster"
-	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/node"
+	"meridian/cluster/node/nodeerr"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 )
 
 func TestAPIErrorExplainsAFullDiskAndAnUnapprovedAlgorithm(t *testing.T) {
-	full := &cluster.DiskFullError{Node: "n1"}
+	full := &node.DiskFullError{Node: "n1"}
 	for name, test := range map[string]struct {
 		err           error
 		code, message string

@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/base/fairshare"
 	"meridian/cluster/base/wait"
+	"meridian/cluster/node"
 	"meridian/crypto"
 )
 
@@ -129,7 +129,7 @@ func (c *Call) NewKeyPair(ctx context.Context, a crypto.Algorithm) (pair *crypto
 	defer s.callers.Add(-1)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(s.running, func() { cancel(cluster.ErrStopped) })()
+	defer context.AfterFunc(s.running, func() { cancel(node.ErrStopped) })()
 	err = c.runQueued(ctx, reserve.queue, c.Owner(), func() (err error) {
 		select {
 		case pair = <-reserve.ready: // the pool has finished the pair that it was generating

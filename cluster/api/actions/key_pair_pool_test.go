@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/crypto"
 )
 
@@ -115,7 +115,7 @@ func TestFloodOfKeyPairRequestsDoesNotStarveOtherCallers(t *testing.T) {
 		// other caller waited.
 		stopped := 0
 		for range flood {
-			if errors.Is(<-errs, cluster.ErrStopped) {
+			if errors.Is(<-errs, node.ErrStopped) {
 				stopped++
 			}
 		}

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"slices"
 
-	"meridian/cluster"
 	"meridian/cluster/api/internal/wire"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
@@ -19,7 +19,7 @@ import (
 
 // ReadPair returns the record of the region's pair, even if that has ended, or nil if there has been none.
 func (c *Call) ReadPair(ctx context.Context) (pair *storepb.Pair, err error) {
-	err = c.Config().Backend.ReadWith(ctx, cluster.ReadOptions{}, func(v *store.View) (err error) {
+	err = c.Config().Backend.ReadWith(ctx, node.ReadOptions{}, func(v *store.View) (err error) {
 		pair, err = v.Pair()
 		return err
 	})
@@ -52,7 +52,7 @@ func (c *Call) checkSignedRegion(ctx context.Context) error {
 	case c.Action.Kind == protocol.KindCrypto: // it reads the pair's record together with its key
 		return nil
 	default: // the record only decides how the response writes ARNs, and some reads work without a leader
-		options = cluster.ReadOptions{Stale: true}
+		options = node.ReadOptions{Stale: true}
 	}
 	return c.Config().Backend.ReadWith(ctx, options, func(v *store.View) error {
 		c.Denial = nil

@@ -3,7 +3,7 @@ package actions
 import (
 	"context"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/store"
 )
@@ -54,9 +54,9 @@ func (c *Call) RunLargeRead(ctx context.Context, work func() error) error {
 // replaces c.ReadOptions with the index that it saw, and like Read it clears the response. It runs before a queue slot
 // is taken, so that waiting for an index that never comes does not hold a slot.
 func (c *Call) AwaitConsistency(ctx context.Context) (err error) {
-	if c.ReadOptions != (cluster.ReadOptions{}) {
+	if c.ReadOptions != (node.ReadOptions{}) {
 		err = c.Read(ctx, func(*store.View) error { return nil })
-		c.ReadOptions = cluster.ReadOptions{MinIndex: c.Index}
+		c.ReadOptions = node.ReadOptions{MinIndex: c.Index}
 	}
 	return err
 }

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"log/slog"
 
-	"meridian/cluster"
 	"meridian/cluster/api/internal/wire"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/crypto"
@@ -20,7 +20,7 @@ import (
 // the error only lacks details, because the write is known to have failed.
 func (c *Call) rejectedResultError(ctx context.Context, result *storepb.Result, subject WriteSubject) error {
 	var rejected error
-	err := c.Config().Backend.ReadWith(ctx, cluster.ReadOptions{}, func(v *store.View) (err error) {
+	err := c.Config().Backend.ReadWith(ctx, node.ReadOptions{}, func(v *store.View) (err error) {
 		rejected, err = c.explainRejection(v, result, subject)
 		return err
 	})

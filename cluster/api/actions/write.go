@@ -9,10 +9,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster"
 	"meridian/cluster/api/internal/auth"
 	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/base/disk"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/crypto"
@@ -68,7 +68,7 @@ func (c *Call) ProposeWithoutNonce(
 	command.Version = store.CommandVersion
 	command.Grounds = proto.CloneOf(c.preconditions)
 	command.Origin = &storepb.Origin{RequestId: c.RequestID, Principal: c.Identity.ARN}
-	command.Id = cluster.NewCommandID()
+	command.Id = node.NewCommandID()
 	var result *storepb.Result
 	err := c.runQueued(ctx, c.service.writes, c.Owner(), func() (err error) {
 		if err := c.checkSpace(command); err != nil {

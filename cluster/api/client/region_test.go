@@ -13,7 +13,7 @@ import (
 	"meridian/cluster/access"
 	"meridian/cluster/api"
 	"meridian/cluster/api/client"
-	"meridian/cluster/clustertest"
+	"meridian/cluster/node/clustertest"
 )
 
 const (

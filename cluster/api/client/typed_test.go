@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/clustertest"
+	"meridian/cluster/node/clustertest"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/base/wait"
+	"meridian/cluster/node"
 	"meridian/crypto"
 	"meridian/store"
 )
@@ -24,7 +24,7 @@ const (
 
 // State gives read access to the region's replicated state.
 type State interface {
-	ReadWith(ctx context.Context, o cluster.ReadOptions, f func(v *store.View) error) error
+	ReadWith(ctx context.Context, o node.ReadOptions, f func(v *store.View) error) error
 }
 
 // Config configures a [Counter].
@@ -195,7 +195,7 @@ func (c *Counter) maintain(ctx context.Context) error {
 	err := c.runExclusive(ctx, func() error {
 		var removed uint64
 		batch, err := c.nextSweepBatch()
-		readErr := c.cfg.State.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) (err error) {
+		readErr := c.cfg.State.ReadWith(ctx, node.ReadOptions{AtOnce: true}, func(v *store.View) (err error) {
 			expired, err = batch.findExpired(v, c.cfg.Now())
 			if err == nil {
 				removed, err = countRemovedNodes(v)

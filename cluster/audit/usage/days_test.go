@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/crypto"
 	"meridian/store/storetest/tier"
 )
@@ -54,7 +54,7 @@ func TestIncompleteResponseCountsAsUnreachable(t *testing.T) {
 		`{"Uses":[{}],"ByDay":{"Days":[1]}}`:              days,
 		`{"Uses":[{}],"ByDay":{"Days":[1],"Calls":[[]]}}`: days,
 	} {
-		report := mergeResponses(q, []cluster.PeerResponse{{Node: "n", Answer: []byte(response)}})
+		report := mergeResponses(q, []node.PeerResponse{{Node: "n", Answer: []byte(response)}})
 		if len(report.Unreachable) != 1 || len(report.Uses) != 0 {
 			t.Errorf("the response %s to %+v was accepted; want its node reported as unreachable", response, q)
 		}
@@ -69,7 +69,7 @@ func TestResponseWithoutDaysKeepsItsTotals(t *testing.T) {
 		Versions: []versionUse{{v1[:], began.Unix()}},
 	})
 	must(t, err)
-	r := mergeResponses(Query{Key: &key, WithDays: true}, []cluster.PeerResponse{{Node: "old", Answer: response}})
+	r := mergeResponses(Query{Key: &key, WithDays: true}, []node.PeerResponse{{Node: "old", Answer: response}})
 	if len(r.Uses) != 1 || r.Uses[0].Calls != 5000 || r.Last.Unix() != began.Unix() || !r.LastUse(v1).Equal(r.Last) {
 		t.Errorf("the report is %+v; want 5000 calls, and their time as the last use", r)
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -15,7 +15,7 @@ import (
 // Region gives access to the replicated state, and queries all members.
 type Region interface {
 	State
-	QueryPeers(ctx context.Context, topic cluster.Topic, question []byte) []cluster.PeerResponse
+	QueryPeers(ctx context.Context, topic node.Topic, question []byte) []node.PeerResponse
 }
 
 // Report is the merged usage counts of all nodes.
@@ -63,7 +63,7 @@ func Gather(ctx context.Context, region Region, q Query) (*Report, error) {
 	replies := region.QueryPeers(ctx, Topic, request)
 	r := mergeResponses(q, replies)
 	// Read the membership after the responses, because a node may have been removed in the meantime.
-	return r, region.ReadWith(ctx, cluster.ReadOptions{}, func(v *store.View) error {
+	return r, region.ReadWith(ctx, node.ReadOptions{}, func(v *store.View) error {
 		removed, err := countRemovedNodes(v)
 		if err != nil {
 			return err
@@ -76,7 +76,7 @@ func Gather(ctx context.Context, region Region, q Query) (*Report, error) {
 		membership, err := v.DesiredMembership()
 		for _, s := range membership.GetSeats() {
 			// A node that is leaving may no longer be queried, although its removal is not counted yet.
-			queried := slices.ContainsFunc(replies, func(a cluster.PeerResponse) bool { return a.Node == s.Id })
+			queried := slices.ContainsFunc(replies, func(a node.PeerResponse) bool { return a.Node == s.Id })
 			if s.Role == storepb.Seat_LEAVING && !queried && !slices.Contains(r.Unreachable, s.Id) {
 				r.Unreachable = append(r.Unreachable, s.Id)
 			}
@@ -96,7 +96,7 @@ func (r *Report) markIncompleteBefore(t time.Time) {
 }
 
 // mergeResponses adds up the nodes' responses. A node without a valid response counts as unreachable.
-func mergeResponses(q Query, replies []cluster.PeerResponse) *Report {
+func mergeResponses(q Query, replies []node.PeerResponse) *Report {
 	r := new(Report)
 	s := newAggregator(q)
 	var since, removedAt int64

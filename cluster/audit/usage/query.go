@@ -7,13 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/crypto"
 	"meridian/store"
 )
 
 // Topic is the peer query topic that [Counter.HandleQuery] serves.
-const Topic cluster.Topic = "usage"
+const Topic node.Topic = "usage"
 
 // MaxRows is the maximum number of versions, and of principal-key pairs, in a response. The most recently used are
 // kept.
@@ -133,7 +133,7 @@ func (c *Counter) HandleQuery(ctx context.Context, request []byte) ([]byte, erro
 		return nil, err
 	}
 	var removed uint64
-	err := c.cfg.State.ReadWith(ctx, cluster.ReadOptions{}, func(v *store.View) (err error) {
+	err := c.cfg.State.ReadWith(ctx, node.ReadOptions{}, func(v *store.View) (err error) {
 		removed, err = countRemovedNodes(v)
 		return err
 	})

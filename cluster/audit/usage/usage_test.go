@@ -16,7 +16,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -120,7 +120,7 @@ func (r *region) restart(n *node, processes uint64) {
 	r.start(n, cfg)
 }
 
-func (r *region) ReadWith(_ context.Context, _ cluster.ReadOptions, f func(*store.View) error) error {
+func (r *region) ReadWith(_ context.Context, _ node.ReadOptions, f func(*store.View) error) error {
 	v, err := r.store.View()
 	if err != nil {
 		return err
@@ -129,7 +129,7 @@ func (r *region) ReadWith(_ context.Context, _ cluster.ReadOptions, f func(*stor
 	return f(v)
 }
 
-func (r *region) QueryPeers(ctx context.Context, _ cluster.Topic, question []byte) (all []cluster.PeerResponse) {
+func (r *region) QueryPeers(ctx context.Context, _ node.Topic, question []byte) (all []node.PeerResponse) {
 	for i, n := range r.nodes {
 		response, err := n.HandleQuery(ctx, question)
 		if len(response) >= 1<<20 {
@@ -138,7 +138,7 @@ func (r *region) QueryPeers(ctx context.Context, _ cluster.Topic, question []byt
 		if n.unreachable {
 			response, err = nil, errors.New("away")
 		}
-		all = append(all, cluster.PeerResponse{Node: fmt.Sprint("n", i), Answer: response, Err: err})
+		all = append(all, node.PeerResponse{Node: fmt.Sprint("n", i), Answer: response, Err: err})
 	}
 	if r.afterQuery != nil {
 		r.afterQuery()
@@ -424,10 +424,10 @@ func FuzzUsage(f *testing.F) {
 			t.Errorf("%v does not encode back to the bytes that it was decoded from", stats)
 		}
 		for _, q := range []Query{{}, {Keys: []crypto.KeyID{key}}, {Key: &key, WithDays: true}} {
-			mergeResponses(q, []cluster.PeerResponse{{Answer: data}}).Days(1)
+			mergeResponses(q, []node.PeerResponse{{Answer: data}}).Days(1)
 		}
 		response, err := c.HandleQuery(t.Context(), data)
-		if err == nil && len(mergeResponses(Query{}, []cluster.PeerResponse{{Answer: response}}).Unreachable) > 0 {
+		if err == nil && len(mergeResponses(Query{}, []node.PeerResponse{{Answer: response}}).Unreachable) > 0 {
 			t.Errorf("a node rejects its own response %s", response)
 		}
 	})

@@ -3,5 +3,5 @@
 //
 // A [CA] signs certificates for a [Subject], and a [Renewer] renews a node's certificate files. A node's private key is
 // generated once on its host and never leaves it: a renewal issues a new certificate for the same key. The package does
-// not use the network and does not depend on cluster.Node.
+// not use the network and does not depend on node.Node.
 package authority

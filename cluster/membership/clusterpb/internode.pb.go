@@ -1023,7 +1023,7 @@ type EnterRequest struct {
 	Run   *Run                   `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	// The sender's configured address.
 	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	// The sender's encoded peer list: see members.PeerList.
+	// The sender's encoded peer list: see admission.PeerList.
 	Book          []byte `protobuf:"bytes,3,opt,name=book,proto3" json:"book,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

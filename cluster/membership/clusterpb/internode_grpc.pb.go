@@ -62,7 +62,7 @@ type InternodeClient interface {
 	// Greet is exchanged before a node takes part in Raft for the first time.
 	Greet(ctx context.Context, in *GreetRequest, opts ...grpc.CallOption) (*GreetResponse, error)
 	// Enter is the admission handshake. A node calls it at each start, before it
-	// takes part in Raft, and while it knows no leader: see package members.
+	// takes part in Raft, and while it knows no leader: see package admission.
 	Enter(ctx context.Context, in *EnterRequest, opts ...grpc.CallOption) (*EnterResponse, error)
 	// Identify returns the receiver's run, which tells two processes with the
 	// same node id apart.
@@ -296,7 +296,7 @@ type InternodeServer interface {
 	// Greet is exchanged before a node takes part in Raft for the first time.
 	Greet(context.Context, *GreetRequest) (*GreetResponse, error)
 	// Enter is the admission handshake. A node calls it at each start, before it
-	// takes part in Raft, and while it knows no leader: see package members.
+	// takes part in Raft, and while it knows no leader: see package admission.
 	Enter(context.Context, *EnterRequest) (*EnterResponse, error)
 	// Identify returns the receiver's run, which tells two processes with the
 	// same node id apart.

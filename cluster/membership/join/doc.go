@@ -8,5 +8,5 @@
 // Instead of a token, both sides may have the join secret (see package joinsecret). A [Starter] then finds out from the
 // other hosts whether to join their region or to found it.
 //
-// The package may import authority, joinsecret, roster and transport. It does not depend on cluster.Node.
+// The package may import authority, joinsecret, roster and transport. It does not depend on node.Node.
 package join

@@ -37,7 +37,7 @@ type Response struct {
 	Node     string          `json:"node,omitempty"` // the id assigned to the host
 	Nodes    Issued          `json:"nodes,omitzero"` // from the node CA
 	API      Issued          `json:"api,omitzero"`   // from the API CA
-	Book     json.RawMessage `json:"book,omitempty"` // the encoded peer list of package members
+	Book     json.RawMessage `json:"book,omitempty"` // the encoded peer list of package admission
 	Settings Settings        `json:"settings,omitzero"`
 	Forming  bool            `json:"forming,omitempty"`  // the node must not serve before the region has been formed
 	Replaces string          `json:"replaces,omitempty"` // the member that is removed in favor of the new node

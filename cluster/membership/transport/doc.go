@@ -12,5 +12,5 @@
 // bytes, time and number.
 //
 // A [Transport] is the listener with its connections, and a [CA] issues certificates for development and tests. The
-// package may import authority, clusterpb, fairshare, store and crypto. It depends on neither cluster.Node nor HTTP.
+// package may import authority, clusterpb, fairshare, store and crypto. It depends on neither node.Node nor HTTP.
 package transport

@@ -11,13 +11,13 @@ import (
 
 	"github.com/google/uuid"
 
-	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/policy"
@@ -243,7 +243,7 @@ const warningNotChecked = "This node could not read the region's state, so it di
 func writeSearchWarnings(ctx context.Context, c *actions.Call, since time.Time, errKeys error) {
 	var unknown []string
 	var restored time.Time
-	err := c.Config().Backend.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) error {
+	err := c.Config().Backend.ReadWith(ctx, node.ReadOptions{AtOnce: true}, func(v *store.View) error {
 		region, _ := v.Region()
 		if region.Restored.After(since) {
 			restored = region.Restored
@@ -271,7 +271,7 @@ func writeSearchWarnings(ctx context.Context, c *actions.Call, since time.Time, 
 // access key only if that key signed this request.
 func isCaller(c *actions.Call, v *store.View, who string) (bool, error) {
 	account := c.Config().Account
-	if slices.Contains([]string{"root", cluster.Principal, policy.RootARN(account), c.Identity.AccessKeyID}, who) {
+	if slices.Contains([]string{"root", node.Principal, policy.RootARN(account), c.Identity.AccessKeyID}, who) {
 		return true, nil
 	}
 	user, errUser := findUser(c, v, who)
@@ -291,10 +291,10 @@ func accessKeyFields(ctx context.Context, c *actions.Call) (fields []string, err
 		if who == "root" && c.Identity.IsRoot() {
 			fields = append(fields, auditsearch.EncodeField("access_key", c.Identity.AccessKeyID))
 		}
-		if who == "root" || who == cluster.Principal {
+		if who == "root" || who == node.Principal {
 			continue
 		}
-		errUser := c.Config().Backend.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) error {
+		errUser := c.Config().Backend.ReadWith(ctx, node.ReadOptions{AtOnce: true}, func(v *store.View) error {
 			user, err := findUser(c, v, who)
 			for _, k := range user.GetAccessKeys() {
 				fields = append(fields, auditsearch.EncodeField("access_key", k.Id))
@@ -425,7 +425,7 @@ func callerFields(account string, callers []string) (fields []string) {
 		switch who {
 		case "root":
 			fields = append(fields, auditsearch.EncodeField("who", policy.RootARN(account)))
-		case cluster.Principal:
+		case node.Principal:
 			fields = append(fields, auditsearch.EncodeField("who", who))
 		default:
 			user := policy.UserARN(account, strings.TrimPrefix(who, "user/"))

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/membership/authority"
 	"meridian/cluster/membership/joinsecret"
 	"meridian/cluster/membership/roster"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 )
@@ -90,7 +90,7 @@ func handleDescribeCluster(ctx context.Context, c *actions.Call) error {
 }
 
 // writeMember writes the response fields of one member: its id, certificates, role, addresses and health.
-func writeMember(c *actions.Call, s *cluster.MembershipView, m roster.Node, status *protocol.NodeStatus) {
+func writeMember(c *actions.Call, s *node.MembershipView, m roster.Node, status *protocol.NodeStatus) {
 	role := "non-voter"
 	if m.ID == s.Leader {
 		role = "leader"
@@ -119,7 +119,7 @@ func writeCertificates(c *actions.Call, id string, node, api time.Time, problem 
 
 // membershipHandler builds the handler of an action that changes the membership.
 func membershipHandler(
-	do func(context.Context, *actions.Call, *cluster.Membership) error,
+	do func(context.Context, *actions.Call, *node.Membership) error,
 ) func(context.Context, *actions.Call) error {
 	return func(ctx context.Context, c *actions.Call) error {
 		err := runOperation(ctx, c, func() error { return do(ctx, c, c.Config().Backend.Membership()) })
@@ -184,7 +184,7 @@ var createJoinTokenAction = actions.Action{
 	Handle: membershipHandler(createJoinToken),
 }
 
-func createJoinToken(ctx context.Context, c *actions.Call, m *cluster.Membership) error {
+func createJoinToken(ctx context.Context, c *actions.Call, m *node.Membership) error {
 	token, end, err := m.Invite(ctx, int(c.IntParam("Uses")), c.IsDryRun())
 	c.Response.Text("Token", token.Text())
 	c.Response.Time("ExpireTime", end)
@@ -205,7 +205,7 @@ var setNodeRoleAction = actions.Action{
 	Handle: membershipHandler(setNodeRole),
 }
 
-func setNodeRole(ctx context.Context, c *actions.Call, m *cluster.Membership) error {
+func setNodeRole(ctx context.Context, c *actions.Call, m *node.Membership) error {
 	roles := map[string]roster.Role{"voter": roster.Voter, "non-voter": roster.NonVoter, "removed": roster.Leaving}
 	return m.Assign(ctx, c.Param("NodeId"), roles[c.Param("Role")], c.IsDryRun())
 }
@@ -230,9 +230,9 @@ var revokeNodeAction = actions.Action{
 	Handle: membershipHandler(revokeNode),
 }
 
-func revokeNode(ctx context.Context, c *actions.Call, m *cluster.Membership) error {
+func revokeNode(ctx context.Context, c *actions.Call, m *node.Membership) error {
 	err := m.Revoke(ctx, c.Param("NodeId"), actions.IsTrue(c.Param("NeverJoined")), c.IsDryRun())
-	if errors.Is(err, cluster.ErrRevokesItself) {
+	if errors.Is(err, node.ErrRevokesItself) {
 		return wire.Unavailable("a node cannot revoke itself, so another node must handle the request", time.Second)
 	}
 	return err
@@ -249,7 +249,7 @@ var transferLeadershipAction = actions.Action{
 	Handle:         membershipHandler(transferLeadership),
 }
 
-func transferLeadership(ctx context.Context, c *actions.Call, m *cluster.Membership) error {
+func transferLeadership(ctx context.Context, c *actions.Call, m *node.Membership) error {
 	leader, err := m.TransferLeader(ctx, c.Param("NodeId"), c.IsDryRun())
 	c.Response.Text("NodeId", leader)
 	return err
@@ -266,7 +266,7 @@ var renewCertificatesAction = actions.Action{
 	Handle:         membershipHandler(renewCertificates),
 }
 
-func renewCertificates(ctx context.Context, c *actions.Call, m *cluster.Membership) error {
+func renewCertificates(ctx context.Context, c *actions.Call, m *node.Membership) error {
 	nodes, err := m.Renew(ctx, c.Param("NodeId"), c.IsDryRun())
 	writeRenewedCertificates(c, nodes)
 	return err
@@ -298,13 +298,13 @@ var importAuthorityAction = actions.Action{
 	Handle: membershipHandler(importCA),
 }
 
-func importCA(ctx context.Context, c *actions.Call, m *cluster.Membership) error {
+func importCA(ctx context.Context, c *actions.Call, m *node.Membership) error {
 	a, err := authority.Parse([]byte(c.Param("Certificates")), []byte(c.Param("PrivateKey")), nil)
 	if err != nil {
 		return actions.AsDryRunError(c.Action, c.Params, wire.InvalidQuoting("Certificates", err.Error(),
 			"it holds no acceptable CA certificates"))
 	}
-	nodes, err := m.ImportCA(ctx, cluster.CAImport{
+	nodes, err := m.ImportCA(ctx, node.CAImport{
 		Authority:      a,
 		Nodes:          c.Param("For") != "api",
 		API:            c.Param("For") != "nodes",
@@ -317,7 +317,7 @@ func importCA(ctx context.Context, c *actions.Call, m *cluster.Membership) error
 }
 
 // writeRenewedCertificates writes the state of each node's certificates after a renewal.
-func writeRenewedCertificates(c *actions.Call, all []cluster.CertificateResponse) {
+func writeRenewedCertificates(c *actions.Call, all []node.CertificateResponse) {
 	none := new(x509.Certificate)
 	c.Response.List("Nodes", "Node")
 	for _, one := range all {

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/internal/wire"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 )
@@ -48,7 +48,7 @@ func handleRaiseFeatureLevel(ctx context.Context, c *actions.Call) error {
 	}
 	switch {
 	case levels.Common > levels.Region:
-		command := &storepb.Command{Body: cluster.RaiseTo(levels.Common)}
+		command := &storepb.Command{Body: node.RaiseTo(levels.Common)}
 		if _, err := c.Propose(ctx, command, actions.WriteSubject{}); err != nil {
 			return err
 		}
@@ -62,15 +62,15 @@ func handleRaiseFeatureLevel(ctx context.Context, c *actions.Call) error {
 }
 
 // queryLevels asks the nodes which feature levels their builds support.
-func queryLevels(ctx context.Context, c *actions.Call) (cluster.Levels, error) {
+func queryLevels(ctx context.Context, c *actions.Call) (node.Levels, error) {
 	levels, err := c.Config().Backend.Levels(ctx)
-	if errors.Is(err, cluster.ErrUnavailable) {
+	if errors.Is(err, node.ErrUnavailable) {
 		return levels, wire.Unavailable("a quorum of nodes did not report which build they run", time.Second)
 	}
 	return levels, err
 }
 
-func writeLevels(c *actions.Call, levels *cluster.Levels) {
+func writeLevels(c *actions.Call, levels *node.Levels) {
 	c.Response.Number("FeatureLevel", int64(levels.Region))
 	c.Response.Number("KnownLevel", int64(levels.Common))
 	c.WriteNodeIDs("OlderNodes", levels.Below(levels.Highest))

@@ -3,10 +3,10 @@ package admin
 import (
 	"context"
 
-	"meridian/cluster"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/membership/joinsecret"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 )
 
@@ -27,7 +27,7 @@ var setJoinSecretAction = actions.Action{
 	Handle: membershipHandler(setJoinSecret),
 }
 
-func setJoinSecret(ctx context.Context, c *actions.Call, m *cluster.Membership) error {
+func setJoinSecret(ctx context.Context, c *actions.Call, m *node.Membership) error {
 	verifier, err := joinsecret.ParseVerifier(c.Param("Verifier"))
 	if err != nil {
 		return actions.AsDryRunError(c.Action, c.Params, wire.InvalidQuoting("Verifier", err.Error(),
@@ -46,6 +46,6 @@ var revokeJoinSecretAction = actions.Action{
 	Handle:  membershipHandler(revokeJoinSecret),
 }
 
-func revokeJoinSecret(ctx context.Context, c *actions.Call, m *cluster.Membership) error {
+func revokeJoinSecret(ctx context.Context, c *actions.Call, m *node.Membership) error {
 	return m.SetJoinSecret(ctx, nil, c.IsDryRun())
 }

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/node/settings"
 	"meridian/cluster/protocol"
-	"meridian/cluster/settings"
 	"meridian/crypto"
 )
 

@@ -23,8 +23,8 @@ import (
 
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/base/disk"
+	"meridian/cluster/node/settings"
 	"meridian/cluster/protocol"
-	"meridian/cluster/settings"
 )
 
 // Config is the complete configuration of one server. The zero value is not usable; Load returns a validated one.

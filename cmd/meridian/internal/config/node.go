@@ -3,7 +3,7 @@ package config
 import (
 	"time"
 
-	"meridian/cluster/settings"
+	"meridian/cluster/node/settings"
 )
 
 // CertificateClock is the clock for issuing certificates. The pastclock build tag replaces it to test expiry.

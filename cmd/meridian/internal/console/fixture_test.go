@@ -14,11 +14,11 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api"
 	"meridian/cluster/api/client"
-	"meridian/cluster/clustertest"
+	"meridian/cluster/node"
+	"meridian/cluster/node/clustertest"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/sockettest"
 )
@@ -47,7 +47,7 @@ func startRegion(t *testing.T) *testRegion {
 	t.Helper()
 	// On a busy machine, the node's read lease could expire. The console's overview page would then retry a call, which
 	// would upset the tests that count calls.
-	keepLease := func(_ int, c *cluster.Config) {
+	keepLease := func(_ int, c *node.Config) {
 		c.Timing.Lease = time.Minute
 		c.Timing.LeaseRenewal = 100 * time.Millisecond
 	}

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"meridian/cluster/access/oidc/oidctest"
-	"meridian/cluster/clustertest"
+	"meridian/cluster/node/clustertest"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/regionstatus"
 )

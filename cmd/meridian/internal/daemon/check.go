@@ -13,10 +13,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/membership/authority"
 	clustertransport "meridian/cluster/membership/transport"
+	"meridian/cluster/node"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/store/bounded"
 	"meridian/store/textfile"
@@ -41,7 +41,7 @@ func CheckFiles(l *config.Loaded) error {
 	report("seal.node_key", checkNodeKey(context.Background(), &cfg.Seal))
 	report("node.data", checkDataDir(cfg.Node.Data))
 	if len(cfg.Bootstrap.Voters) == 0 {
-		report("bootstrap.voters", cluster.RequireLog(cfg.Node.Data))
+		report("bootstrap.voters", node.RequireLog(cfg.Node.Data))
 	}
 	if len(problems) > 0 {
 		return problems

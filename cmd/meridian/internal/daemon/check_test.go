@@ -8,11 +8,11 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/membership/roster"
 	clustertransport "meridian/cluster/membership/transport"
-	"meridian/cluster/settings"
+	"meridian/cluster/node"
+	"meridian/cluster/node/settings"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/crypto"
 )
@@ -56,7 +56,7 @@ func TestConfigCheckAgreesWithTheServer(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var items []string
-			node := cluster.Config{
+			node := node.Config{
 				NodeID: tt.node, Region: "cn-hangzhou", Account: "1", DataDir: t.TempDir(),
 				Transport: clustertransport.Config{
 					Address: ":9411", Advertise: "n1:9411", CertFile: "c", KeyFile: "k", CAFile: "a",

@@ -1,4 +1,4 @@
-// Package daemon runs one node of a region as a long-lived process. It connects a cluster.Node to the API
+// Package daemon runs one node of a region as a long-lived process. It connects a node.Node to the API
 // listeners, the ops endpoints (health, readiness, metrics and status), the log, signals and systemd. Run is the
 // entry point, and CheckFiles checks a configuration without starting anything.
 //

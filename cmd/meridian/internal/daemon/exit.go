@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/base/wait"
+	"meridian/cluster/node"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/store"
 )
@@ -20,7 +20,7 @@ func (s *server) exit(reason error) {
 	message := "Storage failed; exiting. After a restart, the Raft log determines which writes took effect."
 	event := "storage_failed"
 	switch {
-	case errors.Is(reason, cluster.ErrRemoved):
+	case errors.Is(reason, node.ErrRemoved):
 		message = "The node was removed; exiting."
 		event = "node_removed"
 		if s.serving.Load() {
@@ -29,7 +29,7 @@ func (s *server) exit(reason error) {
 		}
 	case isPermanent(reason):
 		message = "The node cannot continue with this data; exiting."
-	case errors.Is(reason, cluster.ErrLogReplaced):
+	case errors.Is(reason, node.ErrLogReplaced):
 		message = "Exiting; the process must be restarted."
 	}
 	s.log.Error(message, "event", event, "error", joinLines(reason))
@@ -62,9 +62,9 @@ const exitPermanentFailure = 78
 
 // permanentErrors are the errors with which a node rejects its data directory until an operator intervenes.
 var permanentErrors = []error{
-	cluster.ErrReplaced, cluster.ErrNotMember, cluster.ErrRemoved, cluster.ErrOutgrown, cluster.ErrDuplicateNode,
-	cluster.ErrForked, cluster.ErrLogTail, cluster.ErrLogGap, cluster.ErrLogCorrupt,
-	cluster.ErrForeignData, cluster.ErrNoLog, cluster.ErrRolledBack,
+	node.ErrReplaced, node.ErrNotMember, node.ErrRemoved, node.ErrOutgrown, node.ErrDuplicateNode,
+	node.ErrForked, node.ErrLogTail, node.ErrLogGap, node.ErrLogCorrupt,
+	node.ErrForeignData, node.ErrNoLog, node.ErrRolledBack,
 	store.ErrFeatureLevel, store.ErrUnknownCommand,
 }
 

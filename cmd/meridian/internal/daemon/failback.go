@@ -6,12 +6,12 @@ import (
 	"sync"
 	"time"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 )
 
 const (
 	// failbackTopic asks the leader whether balancers may return. The response is the reason why not, or empty.
-	failbackTopic cluster.Topic = "failback"
+	failbackTopic node.Topic = "failback"
 	// verdictLifetime bounds the work that unauthenticated probes can cause.
 	verdictLifetime = 500 * time.Millisecond
 	verdictTimeout  = time.Second
@@ -19,7 +19,7 @@ const (
 
 // failbackCheck gives any node the leader's recent verdict, because a Service hides which node leads.
 type failbackCheck struct {
-	node *cluster.Node
+	node *node.Node
 
 	mu      sync.Mutex
 	expires time.Time
@@ -27,7 +27,7 @@ type failbackCheck struct {
 }
 
 // newFailbackCheck also makes the node answer the others with the result of decide.
-func newFailbackCheck(node *cluster.Node, decide func(context.Context) error) *failbackCheck {
+func newFailbackCheck(node *node.Node, decide func(context.Context) error) *failbackCheck {
 	node.HandlePeerQuery(failbackTopic, func(ctx context.Context, _ []byte) ([]byte, error) {
 		if err := decide(ctx); err != nil {
 			return []byte(err.Error()), nil

@@ -6,12 +6,12 @@ import (
 	"net"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/base/wait"
 	"meridian/cluster/membership/join"
 	"meridian/cluster/membership/roster"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/config"
@@ -38,7 +38,7 @@ func (s *server) formingStatus() protocol.NodeStatus {
 }
 
 // clusterConfig builds the node's configuration and connects its callbacks to this server.
-func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
+func (s *server) clusterConfig(provider seal.Provider) node.Config {
 	c := nodeconfig.From(s.cfg)
 	c.Build = process.Version()
 	c.Restored = s.restored
@@ -63,7 +63,7 @@ func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
 		}
 		return nil
 	}
-	c.Listening = func(n *cluster.Node) { s.ops.setStatusNode(n) }
+	c.Listening = func(n *node.Node) { s.ops.setStatusNode(n) }
 	if s.audit != nil {
 		c.Recorder = s.audit
 		c.AuditHistory = s.audit.History

@@ -26,7 +26,7 @@ import (
 	"meridian/cmd/meridian/internal/healthcheck"
 )
 
-// opsNode is the part of *cluster.Node that the ops endpoints use.
+// opsNode is the part of *node.Node that the ops endpoints use.
 type opsNode interface {
 	Ready(ctx context.Context) error
 	Status() protocol.NodeStatus

@@ -18,7 +18,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/config"
@@ -58,11 +58,11 @@ func TestOpsEndpointsReflectTheNodesState(t *testing.T) {
 		{"ready", &fakeNode{status: healthy}, false, "/readyz", 200, "ready"},
 		{"healthy", &fakeNode{status: healthy}, false, "/healthz", 200, "healthy"},
 		{"lost in its pair", &fakeNode{status: healthy}, false, "/readyz/pair", 503, "not ready: lost"},
-		{"sealed in its pair", &fakeNode{status: healthy, ready: cluster.ErrSealed}, false, "/readyz/pair", 503, "sealed"},
+		{"sealed in its pair", &fakeNode{status: healthy, ready: node.ErrSealed}, false, "/readyz/pair", 503, "sealed"},
 		{"not open yet", nil, false, "/readyz", 503, "not ready: starting"},
 		{"alive before it is open", nil, false, "/healthz", 200, "healthy"},
-		{"sealed", &fakeNode{status: healthy, ready: cluster.ErrSealed}, false, "/readyz", 503, "sealed"},
-		{"sealed is still healthy", &fakeNode{status: healthy, ready: cluster.ErrSealed}, false, "/healthz", 200, "healthy"},
+		{"sealed", &fakeNode{status: healthy, ready: node.ErrSealed}, false, "/readyz", 503, "sealed"},
+		{"sealed is still healthy", &fakeNode{status: healthy, ready: node.ErrSealed}, false, "/healthz", 200, "healthy"},
 		{"draining", &fakeNode{status: healthy}, true, "/readyz", 503, "not ready: stopping"},
 		{"draining in its pair", &fakeNode{status: healthy}, true, "/readyz/pair", 503, "stopping"},
 		{"draining behind HAProxy", &fakeNode{status: healthy}, true, "/readyz/pair?stopping=404", 404, "stopping"},
@@ -105,7 +105,7 @@ func TestChecksOfLoadBalancers(t *testing.T) {
 	healthy := protocol.NodeStatus{Healthy: true}
 	o.setOpenNode(&fakeNode{status: healthy})
 	healthchecktest.Expect(t, listener.Addr().String(), http.StatusOK)
-	o.setOpenNode(&fakeNode{status: healthy, ready: cluster.ErrSealed})
+	o.setOpenNode(&fakeNode{status: healthy, ready: node.ErrSealed})
 	healthchecktest.Expect(t, listener.Addr().String(), http.StatusServiceUnavailable)
 }
 

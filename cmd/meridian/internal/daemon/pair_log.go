@@ -5,8 +5,8 @@ import (
 	"log/slog"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/base/wait"
+	"meridian/cluster/node"
 	"meridian/store"
 	"meridian/store/storepb"
 )
@@ -17,7 +17,7 @@ func (s *server) logPairEvents(ctx context.Context) {
 	var last *storepb.Pair
 	for pause := time.Duration(0); wait.Sleep(ctx, pause, nil) == nil; pause = time.Second / 2 {
 		var current *storepb.Pair
-		err := s.node.ReadWith(ctx, cluster.ReadOptions{Stale: true}, func(v *store.View) (err error) {
+		err := s.node.ReadWith(ctx, node.ReadOptions{Stale: true}, func(v *store.View) (err error) {
 			current, err = v.Pair()
 			return err
 		})

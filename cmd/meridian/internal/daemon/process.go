@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"sync"
 
-	"meridian/cluster/raftlog"
-	"meridian/cluster/settings"
+	"meridian/cluster/node/raftlog"
+	"meridian/cluster/node/settings"
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/pagecache"
 	"meridian/crypto"

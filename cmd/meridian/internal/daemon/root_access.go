@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster"
 	"meridian/cluster/access"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/config"
@@ -74,7 +74,7 @@ func (s *server) storeRootKeysDigest(keys []access.RootKey) {
 // members that did not respond, and is nil if no member has the information.
 func queryRootUse(
 	ctx context.Context,
-	queryMembers func(context.Context, cluster.Topic, []byte) []cluster.PeerResponse,
+	queryMembers func(context.Context, node.Topic, []byte) []node.PeerResponse,
 	ids []string,
 ) *cli.RootKeyUsage {
 	var use cli.RootKeyUsage

@@ -8,8 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"meridian/cluster"
 	"meridian/cluster/access"
+	"meridian/cluster/node"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -23,12 +23,12 @@ func TestRootUseIsGatheredOverNodes(t *testing.T) {
 		nodes[i].RecordUse("root", at(hour))
 		nodes[i].RecordUse("a user's", at(9))
 	}
-	queryPeers := func(_ context.Context, _ cluster.Topic, query []byte) (all []cluster.PeerResponse) {
-		for _, node := range nodes {
-			response, err := node.HandleQuery(t.Context(), query)
-			all = append(all, cluster.PeerResponse{Answer: response, Err: err})
+	queryPeers := func(_ context.Context, _ node.Topic, query []byte) (all []node.PeerResponse) {
+		for _, n := range nodes {
+			response, err := n.HandleQuery(t.Context(), query)
+			all = append(all, node.PeerResponse{Answer: response, Err: err})
 		}
-		return append(all, cluster.PeerResponse{Node: "n4", Err: errors.New("down")})
+		return append(all, node.PeerResponse{Node: "n4", Err: errors.New("down")})
 	}
 	want := &cli.RootKeyUsage{LastUsed: at(5), KnownSince: at(2), UnreachableNodes: []string{"n4"}}
 	if diff := cmp.Diff(want, queryRootUse(t.Context(), queryPeers, []string{"root"})); diff != "" {

@@ -13,12 +13,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/audit"
-	"meridian/cluster/clustertest"
+	"meridian/cluster/node"
+	"meridian/cluster/node/clustertest"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/store/seal"
 	"meridian/store/storetest/fields"
@@ -45,7 +45,7 @@ func serverWithNode(t *testing.T) *server {
 
 // partConfigs are the configurations that a server gives to its parts.
 type partConfigs struct {
-	Node  cluster.Config
+	Node  node.Config
 	API   api.Config
 	Audit audit.Config
 }

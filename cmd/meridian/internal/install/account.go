@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"meridian/cluster/raftlog"
+	"meridian/cluster/node/raftlog"
 )
 
 // BecomeNodeUser makes a process of root continue permanently as the user that runs the node with this data directory,

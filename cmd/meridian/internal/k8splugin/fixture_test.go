@@ -18,7 +18,7 @@ import (
 	"meridian/cluster/access"
 	"meridian/cluster/api"
 	"meridian/cluster/api/client"
-	"meridian/cluster/clustertest"
+	"meridian/cluster/node/clustertest"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/sockettest"
 )

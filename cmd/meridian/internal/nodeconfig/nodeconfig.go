@@ -5,16 +5,16 @@ package nodeconfig
 import (
 	"cmp"
 
-	"meridian/cluster"
 	"meridian/cluster/backup"
-	"meridian/cluster/settings"
+	"meridian/cluster/node"
+	"meridian/cluster/node/settings"
 	"meridian/cmd/meridian/internal/config"
 )
 
-// From returns the part of a cluster.Config that follows from the settings: identity, addresses, certificate
+// From returns the part of a node.Config that follows from the settings: identity, addresses, certificate
 // files, the node key, timings and limits. The caller adds the seal, the logger and the callbacks.
-func From(c *config.Config) cluster.Config {
-	m := cluster.Config{
+func From(c *config.Config) node.Config {
+	m := node.Config{
 		NodeID:   c.Node.ID,
 		Region:   c.Region.ID,
 		Account:  c.Region.Account,
@@ -38,7 +38,7 @@ func From(c *config.Config) cluster.Config {
 	t.KeyFile = listener.TLS.Key
 	t.CAFile = listener.TLS.CA
 	if api := &c.Listen.API; api.Address != "" {
-		m.Certificates = cluster.Certificates{APIFile: api.TLS.Cert, CAFile: api.TLS.CA, Hosts: c.Hosts()}
+		m.Certificates = node.Certificates{APIFile: api.TLS.Cert, CAFile: api.TLS.CA, Hosts: c.Hosts()}
 	}
 	m.Certificates.Now = config.CertificateClock
 	setLimits(c, &m)
@@ -46,7 +46,7 @@ func From(c *config.Config) cluster.Config {
 }
 
 // setLimits sets the timings, the disk and key limits and the backup schedule of m.
-func setLimits(c *config.Config, m *cluster.Config) {
+func setLimits(c *config.Config, m *node.Config) {
 	m.Timing = settings.Timing{
 		Heartbeat:         c.Raft.HeartbeatTimeout,
 		Commit:            c.Raft.CommitTimeout,
@@ -57,7 +57,7 @@ func setLimits(c *config.Config, m *cluster.Config) {
 		TrailingLogs:      uint64(c.Raft.TrailingLogs),
 		StateCheck:        c.Raft.StateCheck,
 	}
-	m.Disk = cluster.Disk{
+	m.Disk = node.Disk{
 		StallLimit: c.Disk.StallLimit,
 		// In the configuration zero means none, but to the node it means the default.
 		MinFree:      cmp.Or(uint64(c.Disk.MinFree), 1),

@@ -115,7 +115,7 @@ func (l *faultLoad) write(ctx context.Context, c *client.Client, prefix string) 
 // wasLate reports whether err is of the kind that a slow election causes, and counts such errors. A read fails if the
 // election outlasts the node's read lease, and a write fails if the election takes longer than the node lets writes
 // wait. Both depend on the machine's speed, so they do not fail this test. Availability is checked elsewhere: on the
-// simulated clock by TestLeaderKillsLoseNothingAndFailNothing in package cluster, and in real time by the fault suite.
+// simulated clock by TestLeaderKillsLoseNothingAndFailNothing in package node, and in real time by the fault suite.
 func (l *faultLoad) wasLate(err error) bool {
 	var apiErr *client.Error
 	late := errors.As(err, &apiErr) && (apiErr.Code == "ServiceUnavailableTemporary" || apiErr.Code == "InternalFailure")

@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"testing"
 
-	"meridian/cluster/clustertest/leftover"
+	"meridian/cluster/node/clustertest/leftover"
 	"meridian/cmd/meridian/internal/command"
 	"meridian/cmd/meridian/tests/harness"
 )

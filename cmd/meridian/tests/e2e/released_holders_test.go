@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"meridian/cluster/clustertest"
 	"meridian/cluster/membership/joinsecret"
+	"meridian/cluster/node/clustertest"
 	"meridian/cmd/meridian/internal/devregion"
 )
 

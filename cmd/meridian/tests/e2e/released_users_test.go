@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/clustertest"
 	"meridian/cluster/membership/join"
+	"meridian/cluster/node/clustertest"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/devregion"
 )

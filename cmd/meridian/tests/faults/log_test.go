@@ -7,9 +7,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"meridian/cluster/clustertest"
 	"meridian/cluster/membership/transport"
-	"meridian/cluster/settings"
+	"meridian/cluster/node/clustertest"
+	"meridian/cluster/node/settings"
 )
 
 func (n *node) voter() settings.Voter { return settings.Voter{ID: n.id, Address: n.cluster} }

@@ -10,7 +10,7 @@ import (
 	"regexp"
 	"testing"
 
-	"meridian/cluster/clustertest/mutant"
+	"meridian/cluster/node/clustertest/mutant"
 )
 
 var tryMutants = flag.Bool("faults.mutants", false, "run TestMutants")

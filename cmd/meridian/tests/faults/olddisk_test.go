@@ -17,7 +17,7 @@ import (
 
 	"meridian/cluster/audit/auditlog"
 	verifier "meridian/cluster/audit/verify"
-	"meridian/cluster/clustertest"
+	"meridian/cluster/node/clustertest"
 )
 
 const (

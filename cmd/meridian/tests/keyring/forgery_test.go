@@ -17,11 +17,11 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/backup"
-	"meridian/cluster/clustertest"
 	"meridian/cluster/keys"
 	"meridian/cluster/membership/join"
+	"meridian/cluster/node/clustertest"
+	"meridian/cluster/node/settings"
 	"meridian/cluster/protocol"
-	"meridian/cluster/settings"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
 	"meridian/store"

@@ -21,7 +21,7 @@
 //     waiting periods can pass.
 //
 // With a node's certificate, the suite also sends forged keyrings, and delayed writes that were wrapped with an old KEK.
-// A real node rewraps and retries such a write. That happens here only by chance, so cluster/internal/simulation
+// A real node rewraps and retries such a write. That happens here only by chance, so cluster/node/internal/simulation
 // tests it.
 package keyring
 

@@ -9,7 +9,7 @@ import (
 	"regexp"
 	"testing"
 
-	"meridian/cluster/clustertest/mutant"
+	"meridian/cluster/node/clustertest/mutant"
 )
 
 var tryMutants = flag.Bool("keyring.mutants", false, "run TestMutants")

@@ -66,5 +66,5 @@
 // call may allocate 12 times outside net/http, with a goal of 6, and policies and auditing may add no allocation.
 //
 //	go test -run '^$' -bench Policies -benchtime 1500x ./cluster/api
-//	go test -run '^$' -bench . -benchmem ./crypto ./store ./cluster ./cluster/api
+//	go test -run '^$' -bench . -benchmem ./crypto ./store ./cluster/node ./cluster/api
 package measure

@@ -63,7 +63,7 @@ var importRules = []struct {
 	},
 	{
 		"the lease protocol has no I/O, so that it can be simulated",
-		[]string{"cluster/internal/lease"},
+		[]string{"cluster/node/internal/lease"},
 		[]string{"net/...", "os", "github.com/hashicorp/..."},
 	},
 }
@@ -187,9 +187,9 @@ func TestLayoutViolationsAreFound(t *testing.T) {
 		want    string
 	}{
 		{"inwards", map[string]string{"cluster/a.go": "meridian/store"}, ""},
-		{"outwards", map[string]string{"store/policy/a.go": "meridian/cluster"}, "store/policy imports cluster, but"},
+		{"outwards", map[string]string{"store/policy/a.go": "meridian/cluster/node"}, "store/policy imports cluster, but"},
 		{"a library", map[string]string{"store/a.go": "github.com/hashicorp/raft"}, "store imports github.com/hashicorp/raft"},
-		{"a test", map[string]string{"cluster/internal/lease/a_test.go": "os"}, ""},
+		{"a test", map[string]string{"cluster/node/internal/lease/a_test.go": "os"}, ""},
 		{
 			"through another package",
 			map[string]string{"cluster/a.go": "meridian/cluster/base/disk", "cluster/base/disk/a.go": "net/http"},

@@ -92,7 +92,7 @@ var limitFigures = []limitFigure{
 	{"| writes | #", "cluster/api/actions/queue.go", "MaxConcurrentWrites"},
 	{"# queued; on the leader", "cluster/api/actions/queue.go", "MaxQueuedWrites"},
 	{"One row may have #", "cmd/meridian/internal/migrate/rowfile/jsonl.go", "maxLineBytes"},
-	{"# pending", "cluster/write.go", "maxPendingWrites"},
+	{"# pending", "cluster/node/write.go", "maxPendingWrites"},
 	{"half the processors, and # queued", "cluster/api/actions/queue.go", "MaxQueuedExchanges"},
 	{"| audit searches | #", "cluster/api/actions/queue.go", "MaxConcurrentSearches"},
 	{"# searches queued", "cluster/api/actions/queue.go", "MaxQueuedSearches"},

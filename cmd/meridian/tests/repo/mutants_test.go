@@ -4,7 +4,7 @@ import (
 	"flag"
 	"testing"
 
-	"meridian/cluster/clustertest/mutant"
+	"meridian/cluster/node/clustertest/mutant"
 )
 
 var tryMutants = flag.Bool("mutants", false, "show that a test fails for each planted bug")
@@ -93,8 +93,8 @@ var lifecycleMutants = []struct {
 	},
 	{
 		"the end of a CA is not announced",
-		"cluster/internal/simulation", "TestExpiredCAsAreReportedAndReplaced",
-		mutant.Edit{Path: "cluster/internal/certs", Old: ", CAEnd: a.NotAfter()", New: ""},
+		"cluster/node/internal/simulation", "TestExpiredCAsAreReportedAndReplaced",
+		mutant.Edit{Path: "cluster/node/internal/certs", Old: ", CAEnd: a.NotAfter()", New: ""},
 	},
 	{
 		"the end of a bridge is not announced",

@@ -19,7 +19,7 @@ import (
 
 	"meridian/cluster/backup"
 	"meridian/cluster/base/disk"
-	"meridian/cluster/raftlog"
+	"meridian/cluster/node/raftlog"
 	"meridian/store"
 )
 

@@ -14,13 +14,13 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api"
 	"meridian/cluster/api/client"
 	"meridian/cluster/base/disk"
 	"meridian/cluster/base/wait"
 	"meridian/cluster/membership/authority"
+	"meridian/cluster/node"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -35,7 +35,7 @@ const (
 // scratchNode is the temporary node of a drill, running in this process. The root key and the access key stay in
 // memory, so a killed drill does not leave them on disk.
 type scratchNode struct {
-	node     *cluster.Node
+	node     *node.Node
 	session  *cli.Session
 	cleanups []func() error
 }
@@ -62,7 +62,7 @@ func (s *scratchNode) start(ctx context.Context, o *offlineBackup, parentDir str
 		err = restoreScratchData(ctx, o, cfg)
 	}
 	if err == nil {
-		s.node, err = cluster.Open(ctx, cfg)
+		s.node, err = node.Open(ctx, cfg)
 	}
 	if err != nil {
 		return err
@@ -143,15 +143,15 @@ func (s *scratchNode) listen() (net.Listener, error) {
 }
 
 // configure returns the scratch node's configuration, and opens its cluster listener.
-func (s *scratchNode) configure(o *offlineBackup, dir string) (cluster.Config, error) {
-	cfg := cluster.Config{
+func (s *scratchNode) configure(o *offlineBackup, dir string) (node.Config, error) {
+	cfg := node.Config{
 		NodeID:  scratchID,
 		Region:  o.checked.Region,
 		Account: o.checked.Account,
 		DataDir: filepath.Join(dir, "data"),
 		Seal:    o.file.RootKey.Provider,
 		Logger:  slog.New(slog.DiscardHandler),
-		Disk:    cluster.Disk{MinFree: 1, Reserve: -1},
+		Disk:    node.Disk{MinFree: 1, Reserve: -1},
 		Exit:    func(error) {}, // after a fatal error the node rejects calls with the reason
 	}
 	l, err := s.listen()
@@ -168,12 +168,12 @@ func (s *scratchNode) configure(o *offlineBackup, dir string) (cluster.Config, e
 }
 
 // restoreScratchData writes the scratch node's private key and restores the backup into its data directory.
-func restoreScratchData(ctx context.Context, o *offlineBackup, cfg cluster.Config) error {
+func restoreScratchData(ctx context.Context, o *offlineBackup, cfg node.Config) error {
 	key, text, err := authority.NewKey()
 	if err != nil {
 		return err
 	}
-	plan, err := cluster.PlanDrill(cfg, o.checked, key.Public())
+	plan, err := node.PlanDrill(cfg, o.checked, key.Public())
 	if err := cmp.Or(err, os.WriteFile(cfg.Transport.KeyFile, text, 0o600), o.file.Rewind()); err != nil {
 		return err
 	}
@@ -217,7 +217,7 @@ func (s *scratchNode) waitUntilReady(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		giveUp := errors.Is(err, cluster.ErrStopped) || time.Now().After(deadline)
+		giveUp := errors.Is(err, node.ErrStopped) || time.Now().After(deadline)
 		if giveUp || wait.Sleep(ctx, 20*time.Millisecond, nil) != nil {
 			return fmt.Errorf("the temporary node is not serving: %w", err)
 		}

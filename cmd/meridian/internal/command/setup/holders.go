@@ -15,7 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/backupfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -86,7 +86,7 @@ func (h *host) readRecoveryKey(stdin io.Reader) (seal.Provider, error) {
 
 // checkResumedRecoveryKey returns an error if --recovery-key names a key that is not a holder of the region that an
 // interrupted restore or recovery has built. A command that resumes does not change the keyring.
-func (h *host) checkResumedRecoveryKey(built *cluster.RecoveryReport, stdin io.Reader) error {
+func (h *host) checkResumedRecoveryKey(built *node.RecoveryReport, stdin io.Reader) error {
 	if h.recoveryKey == "" {
 		return nil
 	}
@@ -144,7 +144,7 @@ func resolvePath(path string) string {
 
 // useRecoveryKey gives the configuration of a new region its recovery key, and records the key's id in the staging
 // directory. The caller must close the key.
-func (h *host) useRecoveryKey(c *cluster.Config) error {
+func (h *host) useRecoveryKey(c *node.Config) error {
 	k, err := h.readRecoveryKey(nil)
 	if err != nil {
 		return err

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/store/seal"
@@ -26,7 +26,7 @@ func TestResumingRejectsARecoveryKeyThatTheRegionDidNotGet(t *testing.T) {
 	}
 	defer key.Close()
 
-	built := &cluster.RecoveryReport{KeyHolders: []protocol.KeyHolder{{KeyID: "another"}}}
+	built := &node.RecoveryReport{KeyHolders: []protocol.KeyHolder{{KeyID: "another"}}}
 	if err := h.checkResumedRecoveryKey(built, nil); err == nil || !strings.Contains(err.Error(), "seal add") {
 		t.Errorf("with a key that is not a holder: got %v, want advice to add it", err)
 	}

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster"
-	"meridian/cluster/settings"
+	"meridian/cluster/node"
+	"meridian/cluster/node/settings"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -164,7 +164,7 @@ func (h *host) checkStartable(cfg *config.Config) error {
 			"listen.api.address and listen.ops.address are needed to check that the node is serving: " +
 				"leave them enabled until it is")
 	}
-	if h.node != nil && cluster.InUse(h.node.Node.Data) {
+	if h.node != nil && node.InUse(h.node.Node.Data) {
 		return fmt.Errorf("%s is running on this host: stop it first%s", h.node.Node.ID, h.systemctlHint("stop"))
 	}
 	for _, address := range []string{cfg.Listen.API.Address, cfg.Listen.Cluster.Address, cfg.Listen.Ops.Address} {

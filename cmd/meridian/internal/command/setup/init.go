@@ -14,8 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster"
 	"meridian/cluster/base/outfile"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -121,7 +121,7 @@ func (b *bootstrapper) write(ctx context.Context) error {
 	l, err := b.buildConfig(b.nodeName(), settings...)
 	if err == nil {
 		err = cmp.Or(
-			cluster.CheckUnused(l.Config.Node.Data),
+			node.CheckUnused(l.Config.Node.Data),
 			b.checkNoBackups(&l.Config),
 			b.checkNewRecoveryKey(&l.Config),
 			b.checkStartable(&l.Config),
@@ -143,7 +143,7 @@ func (b *bootstrapper) write(ctx context.Context) error {
 			return clierr.UsageError("--recovery-key: %w", err)
 		}
 	}
-	return b.bootstrap(ctx, l, cluster.Bootstrap)
+	return b.bootstrap(ctx, l, node.Bootstrap)
 }
 
 // checkNoBackups fails if backups.to has files of a region with this id, whose revocation list the node would replace.
@@ -179,15 +179,15 @@ func (b *bootstrapper) resolveRecoveryKey() (err error) {
 // repeat checks that the host's node is the one that this command would have created. If the flags differ from those of
 // the earlier init, it applies them, provided that the node is the only member.
 func (b *bootstrapper) repeat(sameFlags bool) error {
-	node := b.node
-	if !b.configStartsWith(configHeaderPrefix+"init") || !b.allowsRegion(node.Region) || b.nodeName() != node.Node.ID {
+	n := b.node
+	if !b.configStartsWith(configHeaderPrefix+"init") || !b.allowsRegion(n.Region) || b.nodeName() != n.Node.ID {
 		return fmt.Errorf("%s already contains node %s of region %s: start it with `%s`, or choose another directory "+
-			"with --dir to create a new region", b.dir, node.Node.ID, node.Region.ID, b.startCommand())
+			"with --dir to create a new region", b.dir, n.Node.ID, n.Region.ID, b.startCommand())
 	}
-	if err := cmp.Or(cluster.RequireLog(node.Node.Data), b.checkSameRootKey(), b.checkSameRecoveryKey()); err != nil {
+	if err := cmp.Or(node.RequireLog(n.Node.Data), b.checkSameRootKey(), b.checkSameRecoveryKey()); err != nil {
 		return err
 	}
-	b.neverStarted = cluster.CheckUnused(node.Node.Data) == nil
+	b.neverStarted = node.CheckUnused(n.Node.Data) == nil
 	l, changed, err := b.reconfigured()
 	if sameFlags { // the operator may have edited the file since, and only the files in place are not part of sameFlags
 		changed = slices.DeleteFunc(changed, func(path string) bool {
@@ -199,18 +199,18 @@ func (b *bootstrapper) repeat(sameFlags bool) error {
 	case slices.Contains(changed, "backups.to"):
 		err = b.checkNoBackups(&l.Config)
 	case b.neverStarted:
-		err = b.checkNoBackups(node)
+		err = b.checkNoBackups(n)
 	}
 	if err != nil || len(changed) == 0 {
 		return err
 	}
-	members, err := cluster.KnownMembers(node.Node.Data)
+	members, err := node.KnownMembers(n.Node.Data)
 	if err != nil {
 		return err
 	}
 	if len(members) > 1 {
 		return fmt.Errorf("region %s has %d members, so init does not change %s any more: edit %s, then start the node "+
-			"with `%s`", node.Region.ID, len(members), strings.Join(changed, " and "), b.configFile, b.startCommand())
+			"with `%s`", n.Region.ID, len(members), strings.Join(changed, " and "), b.configFile, b.startCommand())
 	}
 	if err := b.checkStartable(&l.Config); err != nil {
 		return err
@@ -224,8 +224,8 @@ func (b *bootstrapper) repeat(sameFlags bool) error {
 	return nil
 }
 
-// bootstrapFunc creates a region's CAs and the data directory of its first node, like cluster.Bootstrap.
-type bootstrapFunc func(ctx context.Context, cfg cluster.Config, nodeKey, apiKey stdcrypto.PublicKey) error
+// bootstrapFunc creates a region's CAs and the data directory of its first node, like node.Bootstrap.
+type bootstrapFunc func(ctx context.Context, cfg node.Config, nodeKey, apiKey stdcrypto.PublicKey) error
 
 // bootstrap writes everything that the first node needs, and its configuration last. A root key or root secret that is
 // already in the directory is reused. The caller must have locked the staging directory.
@@ -263,7 +263,7 @@ func (h *host) bootstrap(ctx context.Context, l *nodeConfig, create bootstrapFun
 }
 
 // useRootKey copies or generates the root key of a new region, and opens it as c.Seal, which the caller must close.
-func (h *host) useRootKey(cfg *config.Config, c *cluster.Config) (err error) {
+func (h *host) useRootKey(cfg *config.Config, c *node.Config) (err error) {
 	if err := os.RemoveAll(h.stagingPath(recoveryIDFile)); err != nil { // from an attempt with other flags
 		return err
 	}

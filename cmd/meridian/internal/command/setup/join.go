@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster"
 	"meridian/cluster/membership/join"
+	"meridian/cluster/node"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -207,10 +207,10 @@ func (j *joiner) installNode(ctx context.Context, req *joinRequest, response *jo
 	if err != nil {
 		return err
 	}
-	node := l.Config.Listen.Cluster.TLS
+	n := l.Config.Listen.Cluster.TLS
 	api := l.Config.Listen.API.TLS
-	all[node.Key] = req.node.keyPEM
-	all[node.Cert] = req.node.chainPEM
+	all[n.Key] = req.node.keyPEM
+	all[n.Cert] = req.node.chainPEM
 	all[api.Key] = req.api.keyPEM
 	all[api.Cert] = req.api.chainPEM
 	all[api.CA] = req.apiCA
@@ -224,7 +224,7 @@ func (j *joiner) installNode(ctx context.Context, req *joinRequest, response *jo
 			return err
 		}
 	}
-	if err := cluster.PrepareJoin(nodeconfig.From(&l.Config), response); err != nil {
+	if err := node.PrepareJoin(nodeconfig.From(&l.Config), response); err != nil {
 		return err
 	}
 	return j.commitConfig(l)

@@ -15,8 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster"
 	"meridian/cluster/backup"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -36,10 +36,10 @@ type recoverer struct {
 	confirm    cli.ConfirmFlags
 	in         io.Reader
 
-	preflight    cluster.RecoveryPreflight // the members' log positions, as shown to the operator
-	lists        *backup.RevocationFile    // the lists of destroyed keys; nil if none is used
-	cluster      cluster.Config            // with the keys that openKeys has read
-	errSharedKey error                     // why the key at seal.path cannot be read
+	preflight    node.RecoveryPreflight // the members' log positions, as shown to the operator
+	lists        *backup.RevocationFile // the lists of destroyed keys; nil if none is used
+	cluster      node.Config            // with the keys that openKeys has read
+	errSharedKey error                  // why the key at seal.path cannot be read
 }
 
 // NewRecoverCommand returns the `meridian recover` command.
@@ -56,7 +56,7 @@ of its data, and prints the command that joins two more hosts.
 The command fails if the region can still elect a leader, or if another node has
 newer data. The other nodes are excluded afterwards, but a quorum of them would
 serve as a second region, so make sure that they are stopped. The old files remain
-in the data directory as ` + cluster.FormerPrefix + `TIME.
+in the data directory as ` + node.FormerPrefix + `TIME.
 
 In a region with key holders, the node's own key opens the keyring, and is replaced.
 The region keeps the shared and recovery keys that the list of destroyed keys still
@@ -139,7 +139,7 @@ func (r *recoverer) recover(ctx context.Context) error {
 		defer r.closeKeys()
 		err = r.openKeys()
 	}
-	if err == nil && !done && cluster.InUse(data) {
+	if err == nil && !done && node.InUse(data) {
 		err = r.stopNode(ctx)
 	}
 	if err == nil && !done {
@@ -148,12 +148,12 @@ func (r *recoverer) recover(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return cluster.InstallStaged(data)
+	return node.InstallStaged(data)
 }
 
 // isResumingRecovery reports whether an interrupted recover has already rebuilt the data without the nodes in --lost.
 func (r *recoverer) isResumingRecovery() (bool, error) {
-	pending, err := cluster.PendingRecoveryReport(r.node.Node.Data)
+	pending, err := node.PendingRecoveryReport(r.node.Node.Data)
 	if pending == nil || len(r.lost) == 0 || r.confirm.DryRun {
 		return false, err
 	}
@@ -180,7 +180,7 @@ func (r *recoverer) stopNode(ctx context.Context) error {
 	if err != nil || len(status.Members) == 0 || r.resetTime || isSealedOnlyVoter(status) {
 		return errRunning
 	}
-	preflight := cluster.NewRecoveryPreflight(ctx, &r.cluster, status.Members)
+	preflight := node.NewRecoveryPreflight(ctx, &r.cluster, status.Members)
 	if err := r.checkPreflight(ctx, preflight, status.Status.Keyring); err != nil {
 		return err
 	}
@@ -202,7 +202,7 @@ func isSealedOnlyVoter(s *cli.OpsStatus) bool {
 // rebuild opens the stopped node's data, calls checkAndConfirm, waits for all leases to expire and writes the files of
 // the recovered region, which recover then moves into place.
 func (r *recoverer) rebuild(ctx context.Context) (err error) {
-	source, err := cluster.OpenRecoverySource(r.cluster, r.withoutLog)
+	source, err := node.OpenRecoverySource(r.cluster, r.withoutLog)
 	if err != nil {
 		return err
 	}
@@ -215,7 +215,7 @@ func (r *recoverer) rebuild(ctx context.Context) (err error) {
 	}
 	r.Hint("Waiting for all leases to expire, then copying the data.")
 	if err := source.Recover(ctx, r.lost, r.lists); err != nil {
-		if errors.Is(err, cluster.ErrSealed) {
+		if errors.Is(err, node.ErrSealed) {
 			err = fmt.Errorf("no key on this host opens the keyring (%s): pass --recovery-key FILE with a recovery "+
 				"key or a shared key that this node knows", strings.ReplaceAll(err.Error(), "\n", "; "))
 		}
@@ -233,7 +233,7 @@ func explainListError(err error) error {
 }
 
 // checkAndConfirm runs the preflight check and asks for confirmation, unless stopNode has already done both.
-func (r *recoverer) checkAndConfirm(ctx context.Context, source *cluster.RecoverySource) error {
+func (r *recoverer) checkAndConfirm(ctx context.Context, source *node.RecoverySource) error {
 	if r.preflight.Nodes != nil {
 		return nil
 	}
@@ -251,7 +251,7 @@ func (r *recoverer) checkAndConfirm(ctx context.Context, source *cluster.Recover
 // recovery without the nodes in --lost. In a dry run, --lost defaults to the missing nodes, and a check that passes
 // prints the plan and returns errDryRun. It also reads r.lists, and calls checkKeys with keyring.
 func (r *recoverer) checkPreflight(
-	ctx context.Context, preflight *cluster.RecoveryPreflight, keyring *protocol.KeyringStatus,
+	ctx context.Context, preflight *node.RecoveryPreflight, keyring *protocol.KeyringStatus,
 ) (err error) {
 	r.preflight = *preflight
 	if r.IsHuman() && !r.Quiet {
@@ -287,7 +287,7 @@ func (r *recoverer) askConfirmation() error {
 
 // report prints the result of the recovery, including where the newest set of old files is kept.
 func (r *recoverer) report(ctx context.Context, s *cli.Session) error {
-	former, err := fs.Glob(os.DirFS(r.node.Node.Data), cluster.FormerPrefix+"*")
+	former, err := fs.Glob(os.DirFS(r.node.Node.Data), node.FormerPrefix+"*")
 	if len(former) > 0 {
 		r.oldDataDir = filepath.Join(r.node.Node.Data, slices.Max(former))
 	}

@@ -8,15 +8,15 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/backup"
 	"meridian/cluster/base/wait"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // printPreflight prints a table of the members' last log entries and, if recovery is possible, its risks.
-func (r *recoverer) printPreflight(preflight *cluster.RecoveryPreflight) {
+func (r *recoverer) printPreflight(preflight *node.RecoveryPreflight) {
 	var rows [][]string
 	for _, h := range preflight.Nodes {
 		role := "non-voter"
@@ -53,7 +53,7 @@ func (r *recoverer) printPreflight(preflight *cluster.RecoveryPreflight) {
 
 // findNewerBackup returns the latest scheduled backup if it is ahead of this node's log, which happens when the other
 // members made it while this node was down. It returns nil otherwise, and also if the backups cannot be read.
-func (r *recoverer) findNewerBackup(preflight *cluster.RecoveryPreflight) *protocol.BackupInfo {
+func (r *recoverer) findNewerBackup(preflight *node.RecoveryPreflight) *protocol.BackupInfo {
 	all, err := readBackupDir(r.node.Backups.To, func(f backup.Dir) ([]protocol.BackupInfo, error) {
 		return f.Backups(backup.Origin{Region: r.node.Region.ID, DataEpoch: preflight.DataEpoch})
 	})

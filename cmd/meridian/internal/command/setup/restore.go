@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster"
 	"meridian/cluster/backup"
 	"meridian/cluster/membership/roster"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/backupfile"
@@ -90,7 +90,7 @@ leaves none, pass --recovery-key.
 // configuration, it only moves the restored files into place.
 func (r *restorer) write(ctx context.Context) error {
 	if r.isResuming("backup restore", r.path, r.destroyed, r.replace, r.api) && !r.dryRun {
-		pending, err := cluster.PendingRecoveryReport(r.node.Node.Data)
+		pending, err := node.PendingRecoveryReport(r.node.Node.Data)
 		if err != nil {
 			return err
 		}
@@ -131,11 +131,11 @@ func (r *restorer) write(ctx context.Context) error {
 }
 
 // resume moves the files into place that an interrupted run has restored.
-func (r *restorer) resume(built *cluster.RecoveryReport) error {
+func (r *restorer) resume(built *node.RecoveryReport) error {
 	if err := cmp.Or(r.checkResumedRecoveryKey(built, r.in), r.warnIfFilesInPlaceDiffer()); err != nil {
 		return err
 	}
-	return cluster.InstallStaged(r.node.Node.Data)
+	return node.InstallStaged(r.node.Node.Data)
 }
 
 // report removes the staging directory and prints the result of the restore. It is the last step: until it completes,
@@ -206,7 +206,7 @@ func (r *restorer) restore(
 		func() error { return plan.Do(ctx, file.File) },
 		func() error { return r.writeFiles(&l.Config, all) },
 		func() error { return r.commitConfig(l) },
-		func() error { return cluster.InstallStaged(r.node.Node.Data) },
+		func() error { return node.InstallStaged(r.node.Node.Data) },
 	} {
 		if err := step(); err != nil {
 			return clierr.Wrap(backupfile.BackupError(file.Name, err),
@@ -239,7 +239,7 @@ func (r *restorer) configure(b *backup.Checked, values []string) (*nodeConfig, e
 			"the backup is from another region, %s: this host has node %s of region %s. Use another "+
 				"host, or choose another directory with --dir", b.Region, r.node.Node.ID, r.node.Region.ID)
 	}
-	id, err := cluster.RestoredName(b,
+	id, err := node.RestoredName(b,
 		roster.Application{Name: r.nodeName(), AnyName: r.name == "", Former: r.replace})
 	if err != nil {
 		return nil, err
@@ -249,21 +249,21 @@ func (r *restorer) configure(b *backup.Checked, values []string) (*nodeConfig, e
 	}
 	l, err := r.buildConfig(id, values...)
 	if err == nil && r.node == nil {
-		err = cluster.CheckUnused(l.Config.Node.Data)
+		err = node.CheckUnused(l.Config.Node.Data)
 	}
 	return l, err
 }
 
 // plan adds the node's private keys to all, and returns the restore plan.
 func (r *restorer) plan(
-	ctx context.Context, cfg *config.Config, clusterConfig cluster.Config, b *backup.Checked, all install.Files,
-) (*cluster.Restore, error) {
-	node, errNode := all.AddNewKey(cfg.Listen.Cluster.TLS.Key)
+	ctx context.Context, cfg *config.Config, clusterConfig node.Config, b *backup.Checked, all install.Files,
+) (*node.Restore, error) {
+	n, errNode := all.AddNewKey(cfg.Listen.Cluster.TLS.Key)
 	api, errAPI := r.apiKey(cfg.Listen.API.TLS, all)
 	if err := cmp.Or(errNode, errAPI); err != nil {
 		return nil, err
 	}
-	plan, err := cluster.PlanRestore(ctx, clusterConfig, b, node, api)
+	plan, err := node.PlanRestore(ctx, clusterConfig, b, n, api)
 	if err != nil {
 		return nil, err
 	}

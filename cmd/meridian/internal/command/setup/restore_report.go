@@ -8,8 +8,8 @@ import (
 	"io"
 	"strings"
 
-	"meridian/cluster"
 	"meridian/cluster/backup"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -19,9 +19,9 @@ import (
 // restoredNodeView is the output of restore and recover.
 type restoredNodeView struct {
 	nodeView
-	DryRun     bool                    `json:"dry_run"`
-	Holdings   []cluster.MemberLog     `json:"holdings,omitempty"` // recover only
-	Succession *cluster.RecoveryReport `json:"succession,omitempty"`
+	DryRun     bool                 `json:"dry_run"`
+	Holdings   []node.MemberLog     `json:"holdings,omitempty"` // recover only
+	Succession *node.RecoveryReport `json:"succession,omitempty"`
 }
 
 // printDryRun prints what a restore or recover would do, and returns errDryRun.
@@ -42,7 +42,7 @@ func (h *host) printDryRun(view restoredNodeView) error {
 // failure to do so is only printed.
 func (h *host) reportRestored(ctx context.Context, s *cli.Session, view restoredNodeView) (err error) {
 	view.nodeView = h.view()
-	view.Succession, err = cluster.PendingRecoveryReport(h.node.Node.Data)
+	view.Succession, err = node.PendingRecoveryReport(h.node.Node.Data)
 	if view.Succession == nil || err != nil {
 		return cmp.Or(err, errors.New(
 			"another command finished this operation in the meantime: check `meridian status`"))
@@ -79,7 +79,7 @@ func (h *host) reportRestored(ctx context.Context, s *cli.Session, view restored
 	if err != nil {
 		return err
 	}
-	return cluster.RemoveRecoveryReport(h.node.Node.Data)
+	return node.RemoveRecoveryReport(h.node.Node.Data)
 }
 
 // helmAdvice returns advice with the page to read, or "" if the node cannot be the chart's, which mounts its root secret.
@@ -92,7 +92,7 @@ func (h *host) helmAdvice(advice string) string {
 
 // printRestoreSummary prints the state that the region is back at, the later revocations that were applied again, and
 // what the operator must check.
-func printRestoreSummary(w io.Writer, s *cluster.RecoveryReport) {
+func printRestoreSummary(w io.Writer, s *node.RecoveryReport) {
 	fmt.Fprintf(w, "\nThe region has %s and every write up to %s (index %d).\n",
 		cliout.FormatCount(s.Keys, "key", "keys"), cliout.FormatTime(s.Complete), s.Index)
 	printList(w, "Keys that were destroyed later, now removed", s.Destroyed)
@@ -145,7 +145,7 @@ func printRestoreSummary(w io.Writer, s *cluster.RecoveryReport) {
 }
 
 // printLockOuts prints the later lock-outs and unlocks. It shortens only the list that needs no action.
-func printLockOuts(w io.Writer, s *cluster.RecoveryReport) {
+func printLockOuts(w io.Writer, s *node.RecoveryReport) {
 	const maxKeptLines = 20
 	kept := personLines(s.PeopleLockedOut)
 	if more := len(kept) - maxKeptLines; more > 0 {
@@ -162,7 +162,7 @@ func printLockOuts(w io.Writer, s *cluster.RecoveryReport) {
 }
 
 // printKeyHolders prints the keys that open the region from now on, unless it has a single root key.
-func printKeyHolders(w io.Writer, s *cluster.RecoveryReport) {
+func printKeyHolders(w io.Writer, s *node.RecoveryReport) {
 	var lines []string
 	for _, h := range s.KeyHolders {
 		lines = append(lines, cliout.Printable(fmt.Sprintf("%s  %s key %s", h.Name, h.Kind, h.KeyID)))
@@ -174,7 +174,7 @@ func printKeyHolders(w io.Writer, s *cluster.RecoveryReport) {
 }
 
 // printReplicationSteps prints what the operator must do before keys replicate again.
-func printReplicationSteps(w io.Writer, s *cluster.RecoveryReport) {
+func printReplicationSteps(w io.Writer, s *node.RecoveryReport) {
 	heldElsewhere := "! Keys that only other regions hold; "
 	if s.Partner != "" {
 		fmt.Fprintf(w, "! The region is paired with %s, and serves no paired user yet. %s. See %s\n",
@@ -199,7 +199,7 @@ func printList[T any](w io.Writer, heading string, items []T) {
 	}
 }
 
-func differenceLines(s *cluster.RecoveryReport) (lines []string) {
+func differenceLines(s *node.RecoveryReport) (lines []string) {
 	for _, d := range s.Differences {
 		line := fmt.Sprintf("%s %s: now %s, later %s",
 			d.Kind, d.Name, cmp.Or(d.Backup, "LOST"), cmp.Or(d.Region, "removed"))
@@ -211,14 +211,14 @@ func differenceLines(s *cluster.RecoveryReport) (lines []string) {
 	return lines
 }
 
-func trustLines(s *cluster.RecoveryReport) (lines []string) {
+func trustLines(s *node.RecoveryReport) (lines []string) {
 	for _, item := range s.Trust {
 		lines = append(lines, cliout.Printable(item.Kind+" "+item.Name+": "+item.Value))
 	}
 	return lines
 }
 
-func revocationLines(s *cluster.RecoveryReport) (lines []string) {
+func revocationLines(s *node.RecoveryReport) (lines []string) {
 	for _, l := range s.Lockouts {
 		if l.Fate != "" {
 			lines = append(lines, cliout.Printable("user "+l.User+"  "+l.Fate))
@@ -234,7 +234,7 @@ func revocationLines(s *cluster.RecoveryReport) (lines []string) {
 
 // revokedTrustLines lists the trusts that the restore has revoked. It leaves out those that only their user's revocation
 // affects.
-func revokedTrustLines(s *cluster.RecoveryReport) (lines []string) {
+func revokedTrustLines(s *node.RecoveryReport) (lines []string) {
 	for _, l := range s.Lockouts {
 		for _, k := range l.AccessKeys {
 			if k.Subject != "" && k.Fate != "" {
@@ -246,7 +246,7 @@ func revokedTrustLines(s *cluster.RecoveryReport) (lines []string) {
 	return lines
 }
 
-func grantLines(s *cluster.RecoveryReport) (lines []string) {
+func grantLines(s *node.RecoveryReport) (lines []string) {
 	for _, g := range s.WithdrawnGrants {
 		lines = append(lines, cliout.Printable(g.Grant+" of user "+g.User))
 	}
@@ -260,7 +260,7 @@ func personLines(people []backup.Person) (lines []string) {
 	return lines
 }
 
-func deletionLines(s *cluster.RecoveryReport) (lines []string) {
+func deletionLines(s *node.RecoveryReport) (lines []string) {
 	for _, d := range s.Deletions {
 		line := d.Key.String() + "  on " + cliout.FormatTime(d.Due)
 		if !d.Due.Equal(d.WasDue) {

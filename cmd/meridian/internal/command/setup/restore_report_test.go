@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster"
 	"meridian/cluster/backup"
+	"meridian/cluster/node"
 )
 
 // The summary of a restore has three lists of people who are banned from signing in (locked out). The test gives each
@@ -18,7 +18,7 @@ func TestRestoreSummaryShortensOnlyTheLockOutsThatNeedNoAction(t *testing.T) {
 		people := func(name string) []backup.Person {
 			return slices.Repeat([]backup.Person{{Issuer: "company", Person: name}}, count)
 		}
-		report := &cluster.RecoveryReport{Partner: "west"}
+		report := &node.RecoveryReport{Partner: "west"}
 		report.PeopleLockedOut = people("ada")
 		report.PeopleLockedOutAgain = people("bob")
 		report.PeopleOfLostIssuers = people("eve")
@@ -39,7 +39,7 @@ func TestRestoreSummaryShortensOnlyTheLockOutsThatNeedNoAction(t *testing.T) {
 }
 
 func TestRestoreSummaryRefersToRevocationsOnlyIfItListsSome(t *testing.T) {
-	report := new(cluster.RecoveryReport)
+	report := new(node.RecoveryReport)
 	for _, issuers := range [][]string{nil, {"company"}} {
 		report.RemovedIssuers = issuers
 		var out strings.Builder

@@ -14,9 +14,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster"
 	"meridian/cluster/api/client"
 	"meridian/cluster/base/wait"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -118,7 +118,7 @@ func (h *host) start(ctx context.Context, report reportFunc) error {
 		if err := h.unit().Enable(ctx); err != nil {
 			return h.unit().ExplainFailure(ctx, err)
 		}
-	case !cluster.InUse(h.node.Node.Data):
+	case !node.InUse(h.node.Node.Data):
 		return h.runInForeground(ctx, report)
 	}
 	return h.reportWhenReady(ctx, report)

@@ -19,10 +19,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster"
 	"meridian/cluster/backup"
 	"meridian/cluster/membership/join"
 	"meridian/cluster/membership/transport"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -156,7 +156,7 @@ func (s *starter) prepare(ctx context.Context) error {
 	}
 	// A node with only a part of its data is resumed too, so that the server can say what is missing.
 	data := l.Config.Node.Data
-	if cluster.RequireLog(data) != nil && cluster.CheckUnused(data) == nil {
+	if node.RequireLog(data) != nil && node.CheckUnused(data) == nil {
 		s.regionFlags = regionFlags{s.node.Region.ID, s.node.Region.Account}
 		return s.createNode(ctx)
 	}
@@ -247,7 +247,7 @@ func (s *starter) createNode(ctx context.Context) error {
 		return err
 	}
 	cfg := &draft.Config
-	if cluster.CheckUnused(cfg.Node.Data) != nil {
+	if node.CheckUnused(cfg.Node.Data) != nil {
 		return errors.New(s.describeOrphanedData(cfg.Node.Data))
 	}
 	if err := cmp.Or(checkPeers(cfg), s.checkNewRecoveryKey(cfg), s.checkStartable(cfg)); err != nil {
@@ -284,8 +284,8 @@ func (s *starter) createNode(ctx context.Context) error {
 	if cfg.Cluster.JoinSecret != "" {
 		founding.JoinSecret = search.Secret.Verifier()
 	}
-	return s.bootstrap(ctx, draft, func(ctx context.Context, c cluster.Config, nodeKey, apiKey crypto.PublicKey) error {
-		return cluster.BootstrapUnattended(ctx, c, nodeKey, apiKey, founding)
+	return s.bootstrap(ctx, draft, func(ctx context.Context, c node.Config, nodeKey, apiKey crypto.PublicKey) error {
+		return node.BootstrapUnattended(ctx, c, nodeKey, apiKey, founding)
 	})
 }
 
@@ -302,7 +302,7 @@ func (s *starter) findOrphanedData(cfg *config.Config) string {
 	}
 	siblings, _ := fs.Glob(os.DirFS(parent), "*") // fails only for a malformed pattern
 	for _, name := range siblings {
-		if dir := filepath.Join(parent, name); cluster.CheckUnused(dir) != nil {
+		if dir := filepath.Join(parent, name); node.CheckUnused(dir) != nil {
 			return dir
 		}
 	}

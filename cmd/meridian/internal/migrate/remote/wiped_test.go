@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/clustertest/leftover"
+	"meridian/cluster/node/clustertest/leftover"
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/store/storetest/memdir"
