@@ -5,8 +5,8 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 	"unicode/utf8"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
 	"meridian/crypto/blobtext"
 	"meridian/store/textfile"

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
 )
 

@@ -3,7 +3,7 @@ package batchrows
 import (
 	"strings"
 
-	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/cluster/migrate/rowfile"
 	"meridian/store/textfile"
 )
 

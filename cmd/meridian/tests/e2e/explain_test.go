@@ -19,7 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/membership/authority"
-	"meridian/cmd/meridian/internal/agefile"
+	"meridian/cluster/migrate/agefile"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/command"
 )

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/tests/harness"
 )
 

@@ -17,10 +17,10 @@ import (
 	"unicode/utf16"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/migrate/remote"
+	"meridian/cluster/migrate/report"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clitest"
-	"meridian/cmd/meridian/internal/migrate/remote"
-	"meridian/cmd/meridian/internal/migrate/report"
 	"meridian/cmd/meridian/tests/harness"
 )
 

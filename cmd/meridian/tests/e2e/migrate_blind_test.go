@@ -22,9 +22,9 @@ import (
 	"testing"
 	"time"
 
+	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/devregion"
-	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/tests/harness"
 )
 

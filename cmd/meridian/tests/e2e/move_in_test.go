@@ -15,8 +15,8 @@ import (
 	"strings"
 	"testing"
 
+	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/tests/harness"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/backup"
+	"meridian/cluster/migrate/agefile"
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/agefile"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/devregion"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cmd/meridian/internal/migrate/report"
+	"meridian/cluster/migrate/report"
 	"meridian/cmd/meridian/tests/harness"
 )
 

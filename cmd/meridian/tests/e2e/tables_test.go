@@ -18,9 +18,9 @@ import (
 	"testing"
 	"time"
 
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/cmd/meridian/tests/harness"
 )
 

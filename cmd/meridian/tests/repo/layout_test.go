@@ -25,8 +25,8 @@ var server = []string{"cluster", "cluster/api", "cluster/api/actions/...", "stor
 
 // clients lists the packages that only call the API.
 var clients = []string{
-	"cluster/api/client", "cmd/meridian/internal/migrate/...", "cmd/meridian/internal/cli",
-	"cmd/meridian/internal/batchrows", "cmd/meridian/internal/agefile",
+	"cluster/api/client", "cluster/migrate/...", "cmd/meridian/internal/cli",
+	"cmd/meridian/internal/batchrows", "cluster/migrate/agefile",
 	commands + "key", commands + "user", commands + "audit", commands + "migrate", commands + "kubernetes",
 	commands + "crypt", "cmd/meridian/internal/kms",
 }

@@ -91,7 +91,7 @@ var limitFigures = []limitFigure{
 	{"one smaller, and # queued", "cluster/api/actions/queue.go", "MaxQueuedPairs"},
 	{"| writes | #", "cluster/api/actions/queue.go", "MaxConcurrentWrites"},
 	{"# queued; on the leader", "cluster/api/actions/queue.go", "MaxQueuedWrites"},
-	{"One row may have #", "cmd/meridian/internal/migrate/rowfile/jsonl.go", "maxLineBytes"},
+	{"One row may have #", "cluster/migrate/rowfile/jsonl.go", "maxLineBytes"},
 	{"# pending", "cluster/node/write.go", "maxPendingWrites"},
 	{"half the processors, and # queued", "cluster/api/actions/queue.go", "MaxQueuedExchanges"},
 	{"| audit searches | #", "cluster/api/actions/queue.go", "MaxConcurrentSearches"},

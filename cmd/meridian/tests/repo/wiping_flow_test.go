@@ -16,7 +16,7 @@ import (
 var (
 	// secretType matches the types whose values the caller must wipe or close.
 	secretType = regexp.MustCompile(`^\*?meridian/(crypto\.(Secret|Keyring|Arena|DataKeyTags)|store/seal\.(Key|NodeKey)|` +
-		`cluster/keys\.Keyring|cluster/api/client\.Plaintext|cmd/meridian/internal/migrate/remote\.Results)$`)
+		`cluster/keys\.Keyring|cluster/api/client\.Plaintext|cluster/migrate/remote\.Results)$`)
 	// encryptingName matches the calls of the API whose response has a field for a plaintext, but leaves it empty.
 	encryptingName = regexp.MustCompile(`(Encrypt|WithoutPlaintext|ExportDataKey)$`)
 	// wipingName matches the functions that wipe their arguments, and the methods that wipe their receiver.

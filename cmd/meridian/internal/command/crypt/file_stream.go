@@ -14,7 +14,7 @@ import (
 	"filippo.io/age/armor"
 
 	"meridian/cluster/base/outfile"
-	"meridian/cmd/meridian/internal/agefile"
+	"meridian/cluster/migrate/agefile"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/migrate/remote"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate/remote"
 )
 
 // deniedSession returns a session whose region denies every call.

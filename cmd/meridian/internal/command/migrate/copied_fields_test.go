@@ -3,7 +3,7 @@ package migrate
 import (
 	"testing"
 
-	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cluster/migrate/journal"
 	"meridian/store/storetest/fields"
 )
 

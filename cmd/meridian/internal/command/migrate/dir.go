@@ -10,12 +10,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/rowdir"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
-	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/rowdir"
 )
 
 // dirFlags select the files of a directory that each hold one data key.

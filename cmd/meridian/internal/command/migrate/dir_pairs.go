@@ -6,11 +6,11 @@ import (
 	"io/fs"
 	"path/filepath"
 
+	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/rowdir"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/migrate"
-	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/rowdir"
-	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
 // openDirOfRun opens the directory that a run has changed in place.

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate/journal"
 )
 
 // In --glob, "**" matches any number of directories, but earlier releases treated it like "*". A migration that resumes

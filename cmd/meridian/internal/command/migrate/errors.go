@@ -9,16 +9,16 @@ import (
 	"slices"
 	"time"
 
+	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/remote"
+	"meridian/cluster/migrate/rowdir"
+	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/runfile"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate"
-	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/remote"
-	"meridian/cmd/meridian/internal/migrate/rowdir"
-	"meridian/cmd/meridian/internal/migrate/rowfile"
-	"meridian/cmd/meridian/internal/migrate/runfile"
-	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
 // callError adds an exit code and a hint for the user to the error of a call to either region.

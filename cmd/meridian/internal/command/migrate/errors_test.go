@@ -18,12 +18,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/remote"
+	"meridian/cluster/migrate/runfile"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/remote"
-	"meridian/cmd/meridian/internal/migrate/runfile"
-	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
 // With any transfer method, an unreachable region makes the command exit with code 5 and list the addresses tried.

@@ -9,11 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/migrate/program"
+	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate/program"
-	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
 
 // execFlags name a user-supplied program that reads and writes the rows instead of files.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"meridian/cluster/migrate/table"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/migrate/table"
 	"meridian/crypto"
 )
 

@@ -10,11 +10,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/migrate/external"
+	"meridian/cluster/migrate/remote"
+	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate/external"
-	"meridian/cmd/meridian/internal/migrate/remote"
-	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
 
 // externalHelp ends the help of the commands that accept an external source.

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strings"
 
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/report"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/report"
 )
 
 // Limits of table output.

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate/journal"
 )
 
 // journalOf writes the journal of a finished run with the given number of failed rows.

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"io/fs"
 
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
 // checkJournal requires --journal for a table or a program, which has no output file to derive the journal's name from.

@@ -8,11 +8,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/base/outfile"
+	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate"
-	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
 
 // metricsFlag names the Prometheus textfile for a run's metrics.

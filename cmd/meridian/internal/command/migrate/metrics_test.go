@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate"
-	"meridian/cmd/meridian/internal/migrate/journal"
 )
 
 // If the metrics file can no longer be written, the run continues with a single warning.

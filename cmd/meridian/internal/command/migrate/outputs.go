@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"slices"
 
+	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/migrate"
-	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
 
 // resultFlags describe a run's output and journal. The run and verify commands share them.

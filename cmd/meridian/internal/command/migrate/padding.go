@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cmd/meridian/internal/migrate"
-	"meridian/cmd/meridian/internal/migrate/rowfile"
-	"meridian/cmd/meridian/internal/migrate/table"
+	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/table"
 	"meridian/crypto"
 	"meridian/crypto/blobtext"
 )

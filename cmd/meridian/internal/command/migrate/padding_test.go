@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cmd/meridian/internal/migrate"
-	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/rowfile"
 )
 
 // fixedMethod moves every row to the same blob.

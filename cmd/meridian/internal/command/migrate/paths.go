@@ -14,10 +14,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"meridian/cluster/base/outfile"
+	"meridian/cluster/migrate/rowdir"
+	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/migrate/rowdir"
-	"meridian/cmd/meridian/internal/migrate/rowfile"
-	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
 // namedFile is a path from the command line with the flag or argument that it belongs to.

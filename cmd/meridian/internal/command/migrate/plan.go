@@ -12,15 +12,15 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/external"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/remote"
+	"meridian/cluster/migrate/rowdir"
+	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
-	"meridian/cmd/meridian/internal/migrate"
-	"meridian/cmd/meridian/internal/migrate/external"
-	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/remote"
-	"meridian/cmd/meridian/internal/migrate/rowdir"
-	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
 
 // planView is the output of `meridian migrate plan`.

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/remote"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/remote"
 )
 
 // A migration's plan (a dry run) groups rows by source and destination key, and checks a limited number of groups. Rows

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
+	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate"
-	"meridian/cmd/meridian/internal/migrate/journal"
 )
 
 // progressInterval is the time between progress lines when there is no terminal.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate/journal"
 )
 
 // rateWindow is the period over which the rate is averaged. It is short so that the rate soon reflects a resume or

@@ -9,9 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate"
-	"meridian/cmd/meridian/internal/migrate/journal"
 )
 
 // The displayed rate covers only the last few seconds. It excludes rows that were moved before the run resumed.

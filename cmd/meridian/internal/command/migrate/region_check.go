@@ -4,11 +4,11 @@ import (
 	"context"
 	"slices"
 
+	"meridian/cluster/migrate/remote"
+	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
-	"meridian/cmd/meridian/internal/migrate/remote"
-	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
 )
 

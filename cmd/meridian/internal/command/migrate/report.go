@@ -8,12 +8,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/base/outfile"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/report"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
-	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/report"
-	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
 func newReportCommand() *cobra.Command {

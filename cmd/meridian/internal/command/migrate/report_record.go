@@ -12,12 +12,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
-	"meridian/cmd/meridian/internal/migrate/journal"
 )
 
 // recordFlags select the region in whose audit log a report's digest is recorded.

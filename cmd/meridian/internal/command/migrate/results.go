@@ -1,8 +1,8 @@
 package migrate
 
 import (
-	"meridian/cmd/meridian/internal/migrate/remote"
-	"meridian/cmd/meridian/internal/migrate/report"
+	"meridian/cluster/migrate/remote"
+	"meridian/cluster/migrate/report"
 )
 
 // Results returns the type that each command prints with --output json, for generating the schema.

@@ -14,13 +14,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/migrate/report"
+	"meridian/cluster/migrate/rowdir"
+	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/kms"
-	"meridian/cmd/meridian/internal/migrate/report"
-	"meridian/cmd/meridian/internal/migrate/rowdir"
-	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
 )
 

@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
-	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
 
 // count runs the census over all sources and adds the totals to r and the others. It prints the unknown rows, even

@@ -10,13 +10,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/migrate/external"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/remote"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate/external"
-	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/remote"
-	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
 func (f *rollbackFlags) forceAdvice() string { return "pass --force to " + f.words().verb + " anyway" }

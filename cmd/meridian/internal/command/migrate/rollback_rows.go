@@ -6,15 +6,15 @@ import (
 	"strings"
 	"time"
 
+	"meridian/cluster/migrate/external"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/remote"
+	"meridian/cluster/migrate/rowdir"
+	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate/external"
-	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/remote"
-	"meridian/cmd/meridian/internal/migrate/rowdir"
-	"meridian/cmd/meridian/internal/migrate/rowfile"
-	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
 // oldRows returns the rows that the rollback or redo would write. They are opened only when they are read, so that a

@@ -9,12 +9,12 @@ import (
 	"syscall"
 	"testing"
 
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/rowdir"
+	"meridian/cluster/migrate/runfile"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/rowdir"
-	"meridian/cmd/meridian/internal/migrate/runfile"
-	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
 // A rollback learns from the migration's journal which directory or table to restore. Only a run that changed its input

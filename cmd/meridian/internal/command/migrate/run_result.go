@@ -7,11 +7,11 @@ import (
 	"io"
 	"os"
 
+	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate"
-	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
 // report prints the result of a run, and then returns an error if any row failed or was left behind. If runErr is not

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
 
 // sourceFlags say where the rows come from: a file or standard input, a directory, a table, or a program.

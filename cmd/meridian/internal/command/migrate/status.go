@@ -5,10 +5,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
 // journalArgument is the journal of a command that takes it as its only argument, or as --journal like a run.

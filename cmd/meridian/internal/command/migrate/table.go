@@ -10,14 +10,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/table"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
-	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/rowfile"
-	"meridian/cmd/meridian/internal/migrate/table"
-	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
 // tableFlags select a database table that holds data keys.

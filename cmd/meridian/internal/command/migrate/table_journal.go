@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strings"
 
+	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/table"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate"
-	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/table"
-	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
 // recordedFlag links a table flag to the option of the journal's header that records it.

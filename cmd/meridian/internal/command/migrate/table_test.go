@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/table"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/table"
 )
 
 // Cancelling a wait for the database counts as an interruption, not as a database failure.

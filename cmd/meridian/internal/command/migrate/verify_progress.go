@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
+	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate"
-	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
 
 // showProgress returns pairs that show how far they have been read, and the bar that the caller must stop.

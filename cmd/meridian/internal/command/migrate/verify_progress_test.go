@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
 
 // slowPairs is a fake source of row pairs, each a row before and after a migration. Reading a pair takes one second,

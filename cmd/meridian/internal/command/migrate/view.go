@@ -5,11 +5,11 @@ import (
 	"io"
 	"time"
 
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/report"
+	"meridian/cluster/migrate/rowdir"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/report"
-	"meridian/cmd/meridian/internal/migrate/rowdir"
-	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
 // runView is the output of `meridian migrate run` and `meridian migrate status`.

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/migrate"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate"
 )
 
 // windowFlag is --window, the daily period during which a run may work.

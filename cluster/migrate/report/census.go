@@ -1,0 +1,287 @@
+package report
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"meridian/cluster/migrate/embedded"
+	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/undo"
+	"meridian/crypto"
+)
+
+// Count is the number of blobs whose header names one version of a key.
+type Count struct {
+	Region  string `json:"region"` // the region that made the blobs; for a replicated key, several with commas
+	Key     string `json:"key"`
+	Version string `json:"version"`
+	Blobs   int64  `json:"blobs"`
+	// Rows counts the rows or files with these blobs, and names the first.
+	Rows Listing `json:"rows"`
+	// UndoFiles names those of them that are the undo files of migrations.
+	UndoFiles []string `json:"undo_files,omitempty"`
+
+	regions map[string]bool
+	lastRow int64 // the value of Census.Rows at the last blob
+}
+
+// Census counts blobs by the key version in their headers, also inside other formats. It calls no region and decrypts
+// nothing, so it trusts the headers.
+type Census struct {
+	Rows    int64   `json:"rows"`
+	Unknown int64   `json:"not_blobs"` // rows that may need any key, because their value shows no blob or is unreadable
+	Counts  []Count `json:"counts"`    // sorted by region, key and version
+	// Unreadable is the part of Unknown that could not be parsed. FirstError says why the first such row is unreadable.
+	Unreadable int64  `json:"unreadable,omitempty"`
+	FirstError string `json:"fault,omitempty"`
+	// Envelopes counts the rows whose blobs are inside a larger value. A migration cannot move those.
+	Envelopes int64 `json:"envelopes,omitempty"`
+	// FirstUnknown names the first of the unknown rows, by id if they have one.
+	FirstUnknown []string `json:"first_unknown,omitempty"`
+	// Kinds divides the unknown rows by the reason.
+	Kinds UnknownRows `json:"unknown,omitzero"`
+
+	// ListsAll lifts the limits on the number of names, so memory grows with the rows.
+	ListsAll bool `json:"-"`
+	// SearchesWholeRows also counts each key version that appears only outside a row's ciphertext field.
+	SearchesWholeRows bool `json:"-"`
+	// Prefix precedes the names of the rows that Add counts next.
+	Prefix string `json:"-"`
+
+	row    *rowfile.Row // the row that is being counted
+	blobs  int64
+	counts map[keyVersion]*Count
+	stream bufio.Reader
+	values *embedded.Scanner
+	// lines searches the lines without a value. It is never reset, because a malformed row can span several lines.
+	lines *embedded.Scanner
+}
+
+// keyVersion identifies a version of a key in all regions that hold it.
+type keyVersion struct {
+	key     crypto.KeyID
+	version crypto.VersionID
+}
+
+// Add counts the rows of a file, except those marked Skip, and updates Counts. If every row lacks the ciphertext field,
+// they all count as unreadable. After an error the census is incomplete.
+func (c *Census) Add(ctx context.Context, rows rowfile.Format) error {
+	if c.counts == nil {
+		c.counts = map[keyVersion]*Count{}
+		c.values = embedded.NewScanner(c.countBlob)
+		c.lines = embedded.NewScanner(c.countBlob)
+	}
+	if format, ok := rows.(rowfile.HeaderFormat); ok { // sorting a file can put rows above its header
+		c.row = &rowfile.Row{ID: "above the header"}
+		c.lines.Scan(format.Header())
+	}
+	wholeRows := embedded.NewScanner(c.countOncePerRow)
+	before := c.Rows
+	absent := int64(0)
+	reason := ""
+	for {
+		row, err := rows.Next()
+		if err == io.EOF {
+			break
+		}
+		if long, ok := err.(*rowfile.LongLineError); ok {
+			row = long.Row()
+		} else if err != nil {
+			return err
+		}
+		if err := c.countRow(ctx, row); err != nil {
+			return err
+		}
+		if c.SearchesWholeRows {
+			c.row = row
+			wholeRows.Reset()
+			wholeRows.Scan(row.Text())
+		}
+		if row.Absent {
+			absent++
+			reason = row.Err.Reason
+		}
+	}
+	if absent > 0 && absent == c.Rows-before { // a file without any ciphertext must use another field name
+		c.Unreadable += absent
+		c.FirstError = cmp.Or(c.FirstError, "every row of a file: "+reason+"; name the field with --col-ciphertext")
+	}
+	c.sortCounts()
+	return nil
+}
+
+// countRow counts a row and the blobs in its value.
+func (c *Census) countRow(ctx context.Context, row *rowfile.Row) error {
+	if row.Skip { // the row has no value at all
+		return nil
+	}
+	c.Rows++
+	c.row = row
+	c.values.Reset()
+	blob, err := crypto.ParseBlob(row.Blob)
+	startsWithBlob := err == nil
+	if startsWithBlob && blob.PlaintextBytes() < crypto.BlobBytes("", 0) { // no second blob fits
+		c.countBlob(blob.Header)
+		return nil
+	}
+	before := c.blobs
+	err = c.search(ctx, row, startsWithBlob)
+	found := c.blobs - before
+	switch rowErr, isRowErr := err.(*rowfile.RowError); {
+	case isRowErr:
+		c.countUnreadable(row, rowErr)
+		c.Kinds.Unreadable.add(c.name(), c.limit(maxNamedArchives))
+	case err != nil && !isPacked(err):
+		return err
+	case err != nil:
+		c.countUnreadable(row, rowfile.RowErrorf(rowfile.CodeNoBlob, "%v", err))
+		c.Kinds.Archives.add(fmt.Sprintf("%s (%v)", c.name(), err), c.limit(maxNamedArchives))
+	case startsWithBlob && found == 0: // only the search requires that the ids are UUIDs
+		c.countBlob(blob.Header)
+	case startsWithBlob && found == 1:
+	case found > 0 && !c.values.WasContainer():
+		c.Envelopes++
+	default:
+		c.countWithoutBlob(row)
+	}
+	return nil
+}
+
+// search counts the blobs in a row's value.
+func (c *Census) search(ctx context.Context, row *rowfile.Row, startsWithBlob bool) error {
+	switch source, isStreamed := row.Source.(rowfile.ValueOpener); {
+	case isStreamed:
+		err := searchValue(ctx, source, c.searchStream)
+		if isPacked(err) && row.Line == 0 { // the rest may be stored without compression; a line cannot be read twice
+			return cmp.Or(searchValue(ctx, source, c.values.Search), err)
+		}
+		return err
+	case startsWithBlob && row.HasOneEncodedValue(): // it was decoded at the right alignment, which saves the others
+		c.values.Scan(row.Blob)
+	default:
+		c.values.Scan(row.Value())
+	}
+	return nil
+}
+
+func searchValue(ctx context.Context, source rowfile.ValueOpener, search func(context.Context, io.Reader) error) error {
+	value, err := source.OpenValue()
+	if err != nil {
+		return err
+	}
+	return cmp.Or(search(ctx, value), value.Close())
+}
+
+// searchStream searches a value, or its content if it is compressed.
+func (c *Census) searchStream(ctx context.Context, value io.Reader) error {
+	c.stream.Reset(value)
+	start, err := c.stream.Peek(4)
+	switch {
+	case err != nil && err != io.EOF:
+		return err
+	case rowfile.IsCompressed(start):
+		return c.values.Search(ctx, rowfile.DecompressBounded(&c.stream))
+	}
+	return c.values.Search(ctx, &c.stream)
+}
+
+// isPacked reports whether an error means that a compressed value could not be searched to its end.
+func isPacked(err error) bool {
+	return errors.Is(err, rowfile.ErrInputCorrupt) || errors.Is(err, rowfile.ErrExpansion) ||
+		errors.Is(err, rowfile.ErrNoText)
+}
+
+// countWithoutBlob counts a row whose value may hide a blob. If the row has no value, the blobs elsewhere in its line
+// count, so that neither a syntax error nor a wrong field name hides them.
+func (c *Census) countWithoutBlob(row *rowfile.Row) {
+	if row.Value() == nil {
+		c.lines.Scan(row.Text())
+	}
+	_, isStreamed := row.Source.(rowfile.ValueOpener)
+	isWhole := isStreamed && row.Line == 0 // a file or a table's value, and not a line that was too long to parse
+	isText := isWhole && c.values.WasText() && !c.values.WasContainer()
+	isInvalid := row.Err != nil && row.Blob == nil && !row.Empty
+	if isInvalid && !isText {
+		c.countUnreadable(row, row.Err)
+	} else {
+		c.countUnknown(row)
+	}
+	switch repository := gitDirectory(c.name()); {
+	case isWhole && repository != "":
+		c.Kinds.Archives.add(repository, c.limit(maxNamedArchives))
+	case c.values.WasContainer():
+		c.Kinds.Archives.add(c.name(), c.limit(maxNamedArchives))
+	case isText:
+		c.Kinds.Text.add(c.name(), c.limit(maxNamedRows))
+	case isInvalid && !isWhole:
+		c.Kinds.Unreadable.add(c.name(), c.limit(maxNamedRows))
+	default:
+		c.Kinds.Other.add(c.name(), c.limit(maxNamedRows))
+	}
+}
+
+func (c *Census) countUnknown(row *rowfile.Row) {
+	c.Unknown++
+	if c.Unknown <= maxNamedRows {
+		c.FirstUnknown = append(c.FirstUnknown, cmp.Or(row.ID, fmt.Sprint("row ", row.Number)))
+	}
+}
+
+func (c *Census) countUnreadable(row *rowfile.Row, cause *rowfile.RowError) {
+	c.countUnknown(row)
+	c.Unreadable++
+	if c.Unreadable == 1 {
+		c.FirstError = fmt.Sprintf("row %d: %s", row.Number, cause.Reason)
+	}
+}
+
+// countOncePerRow counts a blob unless the current row is already known to need its version.
+func (c *Census) countOncePerRow(h crypto.Header) {
+	if n := c.counts[keyVersion{h.KeyID, h.VersionID}]; n == nil || n.lastRow != c.Rows {
+		c.countBlob(h)
+	}
+}
+
+func (c *Census) countBlob(h crypto.Header) {
+	id := keyVersion{h.KeyID, h.VersionID}
+	n := c.counts[id]
+	if n == nil {
+		n = &Count{Key: id.key.String(), Version: id.version.String(), regions: map[string]bool{}, lastRow: -1}
+		c.counts[id] = n
+	}
+	n.regions[h.Region] = true
+	n.Blobs++
+	c.blobs++
+	if n.lastRow == c.Rows {
+		return
+	}
+	n.lastRow = c.Rows
+	if n.Rows.Omitted == 0 {
+		n.Rows.add(c.name(), c.limit(maxNamedRows))
+	} else { // the list is full, and a name would cost an allocation for each row
+		n.Rows.Count++
+		n.Rows.Omitted++
+	}
+	if undo.IsLog(c.values.Start()) {
+		n.UndoFiles = append(n.UndoFiles, c.name())
+	}
+}
+
+// sortCounts rebuilds Counts from the map of counters.
+func (c *Census) sortCounts() {
+	c.Counts = make([]Count, 0, len(c.counts))
+	for _, n := range c.counts {
+		n.Region = strings.Join(slices.Sorted(maps.Keys(n.regions)), ",")
+		c.Counts = append(c.Counts, *n)
+	}
+	slices.SortFunc(c.Counts, func(a, b Count) int {
+		return cmp.Or(cmp.Compare(a.Region, b.Region), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Version, b.Version))
+	})
+}

@@ -1,0 +1,101 @@
+//go:build databases
+
+package table
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"meridian/cluster/migrate/undo"
+)
+
+// laneRows fills all lanes, and leaves one more part.
+const laneRows = batchRows + 1
+
+// overlapCounter counts the transactions that are in progress at the same time.
+type overlapCounter struct {
+	database
+	running, peak atomic.Int64
+}
+
+func (c *overlapCounter) swap(ctx context.Context, changes []change, guarded bool) ([]swapStatus, error) {
+	now := c.running.Add(1)
+	defer c.running.Add(-1)
+	if now > c.peak.Load() {
+		c.peak.Store(now)
+	}
+	return c.database.swap(ctx, changes, guarded)
+}
+
+// swapFromAfar changes every row of a table as if the server were far away. It returns the most transactions that
+// overlapped.
+func swapFromAfar(t *testing.T, s *server, name string) (peak int64) {
+	t.Helper()
+	table := s.open(t, Spec{Table: name, Key: "id", Blob: "b"})
+	table.lanes.trip = time.Second
+	counter := &overlapCounter{database: table.db}
+	table.db = counter
+	changes := make([]change, laneRows)
+	for i := range changes {
+		key := fmt.Sprintf("k%06d", i+1)
+		changes[i].Change = undo.Change{Key: key, Before: []byte("abc"), After: []byte(key)}
+	}
+	results, err := table.swapAll(t.Context(), changes, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	records, err := table.lookUp(t.Context(), keysOfChanges(changes))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, c := range changes {
+		if !results[i].applied || string(records[i].blob) != encode(c.After) {
+			t.Fatalf("%s: result %+v, and the row holds %q; want %q", c.Key, results[i], records[i].blob, encode(c.After))
+		}
+	}
+	return counter.peak.Load()
+}
+
+func TestDistantTableIsWrittenOnSeveralConnections(t *testing.T) {
+	s := servers(t)["postgres"]
+	s.createWithTextKeys(t, "far", laneRows)
+	if peak := swapFromAfar(t, s, "far"); peak < 2 || peak > maxLanes {
+		t.Errorf("%d transactions overlapped, want 2 to %d", peak, maxLanes)
+	}
+}
+
+// Each update appends a record that names the previous one. Concurrent transactions would fork the chain, and raise no
+// error.
+func TestTriggerDoesNotRaceWithItself(t *testing.T) {
+	for name, s := range servers(t) {
+		t.Run(name, func(t *testing.T) {
+			s.create(t, "chain", "previous int")
+			s.exec(t, "CREATE INDEX by_previous ON chain (previous)")
+			s.createWithTextKeys(t, "chained", laneRows)
+			body := "INSERT INTO chain SELECT COALESCE(MAX(previous), 0) + 1 FROM chain;"
+			if name == "postgres" {
+				body += " RETURN NEW;"
+			}
+			s.trigger(t, "chained", "AFTER", body)
+			swapFromAfar(t, s, "chained")
+			var n int
+			err := s.db.QueryRowContext(t.Context(), "SELECT COUNT(DISTINCT previous) FROM chain").Scan(&n)
+			if err != nil || n != laneRows {
+				t.Errorf("the chain has %d links, %v; want %d", n, err, laneRows)
+			}
+		})
+	}
+}
+
+func TestLanesLeaveConnectionsToTheApplication(t *testing.T) {
+	s := servers(t)["postgres"]
+	s.createWithTextKeys(t, "limited", laneRows)
+	user := s.asUser(t, "frugal", "GRANT SELECT, UPDATE ON limited TO frugal")
+	s.exec(t, "ALTER ROLE frugal CONNECTION LIMIT 8")
+	if peak := swapFromAfar(t, user, "limited"); peak != 1 {
+		t.Errorf("%d transactions overlapped, want 1", peak)
+	}
+}
