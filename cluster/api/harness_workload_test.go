@@ -19,10 +19,10 @@ const (
 	sessionEnded   = protocol.CodeInvalidSecurityTokenExpired
 )
 
-// workload is a client that signs in with an OIDC token instead of an access key. It exchanges the token for a session,
+// workloadClient is a client that signs in with an OIDC token instead of an access key. It exchanges the token for a session,
 // that is, for temporary credentials of a Meridian user. That user is configured to accept tokens from the workload's
 // issuer.
-type workload struct {
+type workloadClient struct {
 	region       *harness // a harness that signs its requests as the root user
 	user, issuer string
 	key          *oidctest.Key
@@ -44,9 +44,9 @@ func issuerParams(name string, more ...string) params {
 
 // newWorkload creates an OIDC issuer and a user that may use all keys. Tokens may sign in as that user if their subject
 // matches the given pattern. newWorkload returns a workload whose tokens have the subject podSubject.
-func (h *harness) newWorkload(tb testing.TB, pattern string) *workload {
+func (h *harness) newWorkload(tb testing.TB, pattern string) *workloadClient {
 	tb.Helper()
-	w := &workload{region: h.root(), user: freshName(), key: oidctest.NewKey(tb, "first"), subject: podSubject}
+	w := &workloadClient{region: h.root(), user: freshName(), key: oidctest.NewKey(tb, "first"), subject: podSubject}
 	w.issuer = h.addIssuer(tb, w.key)
 	w.region.ok(tb, "CreateUser", params{"UserName": w.user})
 	w.may(tb, allow("kms:*", "*"))
@@ -54,7 +54,7 @@ func (h *harness) newWorkload(tb testing.TB, pattern string) *workload {
 	return w
 }
 
-func (w *workload) may(tb testing.TB, statements ...string) {
+func (w *workloadClient) may(tb testing.TB, statements ...string) {
 	tb.Helper()
 	user := w.region.root()
 	user.user = w.user
@@ -62,28 +62,28 @@ func (w *workload) may(tb testing.TB, statements ...string) {
 }
 
 // named returns the parameters that name the workload's user, issuer and subject.
-func (w *workload) named(more ...string) params {
+func (w *workloadClient) named(more ...string) params {
 	return with(params{"UserName": w.user, "Issuer": w.issuer, "Subject": w.subject}, more...)
 }
 
 // as returns a copy of the workload whose tokens have the given subject.
-func (w workload) as(subject string) *workload {
+func (w workloadClient) as(subject string) *workloadClient {
 	w.subject = subject
 	return &w
 }
 
 // in returns a copy of the workload that sends its requests to another region.
-func (w workload) in(region *harness) *workload {
+func (w workloadClient) in(region *harness) *workloadClient {
 	w.region = region.root()
 	return &w
 }
 
-func (w *workload) token(tb testing.TB) string {
+func (w *workloadClient) token(tb testing.TB) string {
 	tb.Helper()
 	return w.key.Sign(tb, oidctest.Claims(w.subject, w.region.clock.now()), w.claims)
 }
 
-func (w *workload) exchangeParams(token string, more ...string) params {
+func (w *workloadClient) exchangeParams(token string, more ...string) params {
 	return with(params{
 		"Action":          protocol.ActionAssumeRoleWithOIDC,
 		"Version":         protocol.STSVersion,
@@ -100,7 +100,7 @@ func newUnsignedRequest(p params) *http.Request {
 }
 
 // exchange calls AssumeRoleWithOIDC with a token, and requires the given error code. An empty code means success.
-func (w *workload) exchange(tb testing.TB, code, token string, more ...string) reply {
+func (w *workloadClient) exchange(tb testing.TB, code, token string, more ...string) reply {
 	tb.Helper()
 	r := w.region.send(tb, w.region.server, requestStyle{}, newUnsignedRequest(w.exchangeParams(token, more...)))
 	checkCode(tb, protocol.ActionAssumeRoleWithOIDC, r.code)
@@ -111,12 +111,12 @@ func (w *workload) exchange(tb testing.TB, code, token string, more ...string) r
 }
 
 // newSession exchanges a new OIDC token for temporary credentials, and returns a harness that signs with them.
-func (w *workload) newSession(tb testing.TB, more ...string) *harness {
+func (w *workloadClient) newSession(tb testing.TB, more ...string) *harness {
 	tb.Helper()
 	return w.sessionOf(w.exchange(tb, "", w.token(tb), more...))
 }
 
-func (w *workload) sessionOf(r reply) *harness {
+func (w *workloadClient) sessionOf(r reply) *harness {
 	s := w.region.root()
 	s.user = w.user
 	s.accessKey = r.text("Credentials.AccessKeyId")

@@ -22,9 +22,9 @@ const (
 // newPerson returns Ada, a person whose OIDC token says that she is in the group "admins". It also creates a user with
 // all permissions, and lets members of that group sign in as this user. Sessions are named after the token's "email"
 // claim.
-func (h *harness) newPerson(tb testing.TB) *workload {
+func (h *harness) newPerson(tb testing.TB) *workloadClient {
 	tb.Helper()
-	w := &workload{region: h.root(), user: freshName(), issuer: freshName(), key: oidctest.NewKey(tb, "first")}
+	w := &workloadClient{region: h.root(), user: freshName(), issuer: freshName(), key: oidctest.NewKey(tb, "first")}
 	w.region.ok(tb, "CreateIssuer", issuerParams(w.issuer, "Keys", oidctest.KeySet(tb, w.key), "NameClaim", "email"))
 	w.region.ok(tb, "CreateUser", params{"UserName": w.user})
 	w.may(tb, allow("*", "*"))
@@ -32,7 +32,7 @@ func (h *harness) newPerson(tb testing.TB) *workload {
 	return w.asPerson(adaSubject, adaEmail, "admins")
 }
 
-func (w workload) asPerson(subject, email, group string) *workload {
+func (w workloadClient) asPerson(subject, email, group string) *workloadClient {
 	w.subject = subject
 	w.claims = `{"email": "` + email + `", "email_verified": true, "groups": ["staff", "` + group + `"]}`
 	return &w
@@ -40,7 +40,7 @@ func (w workload) asPerson(subject, email, group string) *workload {
 
 // requiring returns the parameters of AddUserTrust or RemoveUserTrust for a rule that accepts only OIDC tokens with the
 // given claims. The claims are a JSON list of "NAME=VALUE" strings.
-func (w *workload) requiring(claims string, more ...string) params {
+func (w *workloadClient) requiring(claims string, more ...string) params {
 	return with(params{"UserName": w.user, "Issuer": w.issuer, "Claims": claims}, more...)
 }
 

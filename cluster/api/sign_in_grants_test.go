@@ -16,7 +16,7 @@ const noPermission = protocol.CodeForbiddenNoPermission
 // grant returns the parameters of SetUserGrant for the workload's user. A grant gives a user's OIDC sessions a power
 // that is otherwise reserved for root: "operate" covers takeovers and forced rotations, and "administer" covers
 // creating credentials.
-func (w *workload) grant(name, isGranted string) params {
+func (w *workloadClient) grant(name, isGranted string) params {
 	return params{"UserName": w.user, "Grant": name, "Granted": isGranted}
 }
 

@@ -18,7 +18,7 @@ import (
 
 // about returns the parameters of LockOutPeople or UnlockPeople for the named people, who sign in through the same OIDC
 // issuer as this workload.
-func (w *workload) about(names ...string) params { return w.named("People", people(names...)) }
+func (w *workloadClient) about(names ...string) params { return w.named("People", people(names...)) }
 
 // LockOutPeople bans Ada by her OIDC token's subject, or by her email address in upper or lower case. Her session ends,
 // but not Grace's, nor that of an Ada from another issuer. If another user is later configured to accept her token, she
@@ -103,7 +103,7 @@ func TestUnlockDoesNotUndoALockOutThatItHasNotSeen(t *testing.T) {
 	}
 }
 
-func (h *harness) countLockOuts(t *testing.T, w *workload) (count int) {
+func (h *harness) countLockOuts(t *testing.T, w *workloadClient) (count int) {
 	t.Helper()
 	for marker := ""; ; {
 		r := h.ok(t, "ListLockOuts", w.named("MaxItems", "1000", "Marker", marker))

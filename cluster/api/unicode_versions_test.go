@@ -169,7 +169,7 @@ func TestStoredTrustsWithNewerUnicodeAreReplicatedAndCanBeRemoved(t *testing.T) 
 	p.a.ok(t, "AddUserTrust", ada.named("Subject", newerName, "MaxSessionDuration", "900"))
 
 	for _, test := range []struct {
-		person  *workload
+		person  *workloadClient
 		removal params
 	}{
 		{ada.asPerson(newerName, adaEmail, "guests"), ada.named("Subject", newerName)},

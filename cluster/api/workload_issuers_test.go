@@ -70,7 +70,7 @@ func withKey(set, key string) string { return strings.Replace(set, "[", "["+key+
 
 // newPolledWorkload returns a workload, and a server that publishes the signing keys of the workload's OIDC issuer. The
 // region polls that server for the keys.
-func (h *harness) newPolledWorkload(t *testing.T) (*workload, *keyServer) {
+func (h *harness) newPolledWorkload(t *testing.T) (*workloadClient, *keyServer) {
 	w := h.newWorkload(t, podSubject)
 	server := newKeyServer(t, w.key)
 	h.ok(t, "UpdateIssuer", w.named(server.source()...))

@@ -150,7 +150,7 @@ func TestReturningRegionCannotAddKeysToAnIssuer(t *testing.T) {
 
 // carryWorkload exports the user of a workload, and imports it into the other region. The import's response must
 // contain each of the given strings.
-func (j *userTransfer) carryWorkload(t *testing.T, w *workload, words ...string) {
+func (j *userTransfer) carryWorkload(t *testing.T, w *workloadClient, words ...string) {
 	t.Helper()
 	user := w.region.root()
 	user.user = w.user
@@ -181,10 +181,10 @@ func TestImportCarriesRevocationsAndUndoesNone(t *testing.T) {
 		j := newUserTransfer(t)
 		for _, in := range []*harness{j.here, j.there} {
 			w := v.newWorkload(t, j.here)
-			j.carryWorkload(t, w.workload)
+			j.carryWorkload(t, w.workloadClient)
 			w.session = w.in(j.there).newSession(t)
 			w.revokeIn(t, in)
-			j.carryWorkload(t, w.workload)
+			j.carryWorkload(t, w.workloadClient)
 			w.wantRevoked(t, j.there)
 		}
 	})
@@ -210,7 +210,7 @@ func TestPairingKeepsTheRevocationsOfAnImportedUser(t *testing.T) {
 		transportKey := p.b.ok(t, "GetTransportKey", nil).text("PublicKey")
 		j.key = params{"To": p.b.id, "TransportKey": transportKey, "TransportKeyVersion": "1"}
 		w := v.newWorkload(t, p.a.harness)
-		j.carryWorkload(t, w.workload)
+		j.carryWorkload(t, w.workloadClient)
 		p.advance(time.Second)
 		w.revokeIn(t, p.b.harness)
 		p.pair()

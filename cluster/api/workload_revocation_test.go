@@ -58,7 +58,7 @@ func eachWorkloadRevocation(t *testing.T, f func(*testing.T, workloadRevocation)
 // stolenWorkload is a workload whose OIDC token and session have been stolen. It includes the revocation that must make
 // both useless.
 type stolenWorkload struct {
-	*workload
+	*workloadClient
 	workloadRevocation
 	jwt     string
 	session *harness
@@ -66,9 +66,9 @@ type stolenWorkload struct {
 
 func (v workloadRevocation) newWorkload(t *testing.T, h *harness) *stolenWorkload {
 	t.Helper()
-	w := &stolenWorkload{workload: h.newWorkload(t, cmp.Or(v.trusts, otherSubject)), workloadRevocation: v}
+	w := &stolenWorkload{workloadClient: h.newWorkload(t, cmp.Or(v.trusts, otherSubject)), workloadRevocation: v}
 	if v.claims != "" {
-		w.workload.claims = `{"groups": ["admins"]}`
+		w.workloadClient.claims = `{"groups": ["admins"]}`
 		h.ok(t, "AddUserTrust", w.requiring(v.claims))
 	}
 	w.jwt = w.token(t)

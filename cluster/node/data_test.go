@@ -315,7 +315,7 @@ func TestDamagedLogEntryReachesNobody(t *testing.T) {
 		must(t, os.WriteFile(log, bytes.ReplaceAll(data, []byte("payments-UNIQUE"), []byte("payments-UNIQUX")), 0o600))
 		for i := range 3 {
 			if err := r.Start(i); err != nil && !errors.Is(err, node.ErrLogCorrupt) {
-				t.Fatalf("node %d: Start returned %v; want no error or cluster.ErrLogCorrupt", i, err)
+				t.Fatalf("node %d: Start returned %v; want no error or node.ErrLogCorrupt", i, err)
 			}
 		}
 		for _, i := range []int{1, 2} {

@@ -91,7 +91,7 @@ func TestOnlyNodeFailsToStartWithoutStateAndSnapshots(t *testing.T) {
 		r.Kill(0)
 		remove(t, append(r.snapshots(0), r.path(0, "state.db"))...)
 		if err := r.Start(0); !errors.Is(err, node.ErrLogGap) {
-			t.Fatalf("Start returned %v; want cluster.ErrLogGap", err)
+			t.Fatalf("Start returned %v; want node.ErrLogGap", err)
 		}
 	})
 }

@@ -87,7 +87,7 @@ func TestWritesOnAHungDiskReturnWhenTheirContextsEnd(t *testing.T) {
 			case errors.Is(err, node.ErrOutcomeUnknown):
 				unknown++
 			case !errors.Is(err, node.ErrUnavailable):
-				t.Errorf("write %d: CreateKey returned %v; want cluster.ErrUnavailable", i, err)
+				t.Errorf("write %d: CreateKey returned %v; want node.ErrUnavailable", i, err)
 			case !errors.Is(readErr, store.ErrKeyNotFound):
 				t.Errorf("write %d: it failed with %v, but took effect: %v", i, err, readErr)
 			}

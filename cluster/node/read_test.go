@@ -192,7 +192,7 @@ func TestOnlyLinearizableReadsAskTheLeader(t *testing.T) {
 		}
 		ctx = within(t, 500*time.Millisecond)
 		if err := look(node.ReadOptions{Linearizable: true}); !errors.Is(err, node.ErrUnavailable) {
-			t.Errorf("a linearizable read without a leader: %v; want cluster.ErrUnavailable", err)
+			t.Errorf("a linearizable read without a leader: %v; want node.ErrUnavailable", err)
 		}
 	})
 }

@@ -343,13 +343,13 @@ func TestStoppedNodeRejectsEveryCall(t *testing.T) {
 		must(t, r.Stop(0))
 		ctx := context.Background()
 		if err := n.Read(ctx, func(*store.View) error { return nil }); !errors.Is(err, node.ErrStopped) {
-			t.Errorf("read: %v; want cluster.ErrStopped", err)
+			t.Errorf("read: %v; want node.ErrStopped", err)
 		}
 		if _, err := n.Propose(ctx, clustertest.Disable(crypto.NewKeyID())); !errors.Is(err, node.ErrStopped) {
-			t.Errorf("write: %v; want cluster.ErrStopped", err)
+			t.Errorf("write: %v; want node.ErrStopped", err)
 		}
 		if err := n.Ready(ctx); !errors.Is(err, node.ErrStopped) {
-			t.Errorf("ready: %v; want cluster.ErrStopped", err)
+			t.Errorf("ready: %v; want node.ErrStopped", err)
 		}
 		if s := n.Status(); s.Role != "stopped" {
 			t.Errorf(`role %q; want "stopped"`, s.Role)

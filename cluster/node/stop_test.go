@@ -38,7 +38,7 @@ func TestStopAfterACommandThatIsTooLarge(t *testing.T) {
 		}
 		_, err = r.Node(0).Propose(ctx, clustertest.Describe(key, strings.Repeat("x", 1<<20)))
 		if !errors.Is(err, node.ErrRejected) {
-			t.Errorf("a command of 1 MiB: %v; want cluster.ErrRejected", err)
+			t.Errorf("a command of 1 MiB: %v; want node.ErrRejected", err)
 		}
 		// The node's internal writes may still be in flight.
 		waitFor(t, func() bool { return r.Node(0).Pending() == 0 })
@@ -51,7 +51,7 @@ func TestStoppedNodeDoesNotListTheMembers(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{Nodes: 1})
 		stopsSoon(t, r)
 		if members, err := r.Node(0).Members(t.Context()); !errors.Is(err, node.ErrStopped) {
-			t.Errorf("Members returned %v, %v; want cluster.ErrStopped", members, err)
+			t.Errorf("Members returned %v, %v; want node.ErrStopped", members, err)
 		}
 	})
 }

@@ -55,7 +55,7 @@ func startFirstRelease(t *testing.T, free *atomic.Uint64, log slog.Handler) *clu
 	// The simulated clock starts in 2000. Shift the node's clock to 2027, which is after the fixture was written.
 	sinceFixture := time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))
 	dir := t.TempDir()
-	clustertest.Decompress(t, filepath.Join("..", "testdata", "v0.1.0", "regions", "cn-local-1"), dir)
+	clustertest.Decompress(t, filepath.Join("..", "..", "testdata", "v0.1.0", "regions", "cn-local-1"), dir)
 	root, err := seal.OpenFile(filepath.Join(dir, "root.key"))
 	must(t, err)
 	t.Cleanup(func() { root.Close() })

@@ -64,7 +64,7 @@ func TestEveryErrorCodeAndReasonIsExported(t *testing.T) {
 		return names
 	}
 	exported := constants("error_codes.go")
-	for _, file := range []string{"../protocol/codes.go", "../protocol/error_details.go"} {
+	for _, file := range []string{"../../protocol/codes.go", "../../protocol/error_details.go"} {
 		names := constants(file)
 		if len(names) == 0 {
 			t.Errorf("found no constants in %s", file)

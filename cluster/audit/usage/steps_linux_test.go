@@ -38,7 +38,7 @@ func cpuTime(tb testing.TB) time.Duration {
 
 // usedDaily returns a node whose usage counters show the given number of keys as used on each of the last days. Its
 // background saving is stopped.
-func usedDaily(b *testing.B, keys, days int) *node {
+func usedDaily(b *testing.B, keys, days int) *fakeNode {
 	n := newRegion(b, 1).nodes[0]
 	n.Close()
 	for d := range days {
@@ -52,7 +52,7 @@ func usedDaily(b *testing.B, keys, days int) *node {
 // used daily. With 31 days of history stored, a save should take at most 1.5 times as long as with 3 days.
 func BenchmarkSaveAfterAMonth(b *testing.B) {
 	const keys = 100_000
-	nodes := []*node{usedDaily(b, keys, 3), usedDaily(b, keys, 32)}
+	nodes := []*fakeNode{usedDaily(b, keys, 3), usedDaily(b, keys, 32)}
 	// Deleting the oldest day leaves 31 days, and a long list of free pages in bbolt.
 	must(b, nodes[1].deleteDay(b.Context(), dayBucketName(dayOf(began)-31)))
 	var spent [2]time.Duration

@@ -19,7 +19,7 @@ import (
 
 // countKeys counts one call for each of the keys 0, stride, 2*stride and so on, below keys. It saves whenever the buffer
 // of unsaved counters is half full.
-func (n *node) countKeys(tb testing.TB, keys, stride int, at time.Time) {
+func (n *fakeNode) countKeys(tb testing.TB, keys, stride int, at time.Time) {
 	must(tb, n.runExclusive(tb.Context(), func() error {
 		for i := 0; i < keys; i += stride {
 			if len(n.unsaved) == MaxUnsaved/2 {
@@ -34,7 +34,7 @@ func (n *node) countKeys(tb testing.TB, keys, stride int, at time.Time) {
 }
 
 // wantCalls checks the total of the calls that countKeys has counted.
-func (n *node) wantCalls(t *testing.T, want uint64) {
+func (n *fakeNode) wantCalls(t *testing.T, want uint64) {
 	t.Helper()
 	var got uint64
 	must(t, n.view(func(tx *fileTx) error {
@@ -51,7 +51,7 @@ func (n *node) wantCalls(t *testing.T, want uint64) {
 	}
 }
 
-func (n *node) txID(t *testing.T) (id int) {
+func (n *fakeNode) txID(t *testing.T) (id int) {
 	must(t, n.view(func(tx *fileTx) error {
 		id = tx.id
 		return nil

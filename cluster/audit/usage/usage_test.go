@@ -37,11 +37,11 @@ type region struct {
 	store      *store.Store
 	index      uint64
 	now        time.Time
-	nodes      []*node
+	nodes      []*fakeNode
 	afterQuery func() // runs once all nodes have responded
 }
 
-type node struct {
+type fakeNode struct {
 	*Counter
 	unreachable bool
 }
@@ -94,8 +94,8 @@ func (r *region) setMemberRole(revision uint64, role storepb.Seat_Role) {
 	}}}})
 }
 
-func (r *region) join() *node {
-	n := new(node)
+func (r *region) join() *fakeNode {
+	n := new(fakeNode)
 	r.start(n, Config{
 		Path: filepath.Join(memdir.New(r.tb), "usage.db"), Process: 1, First: true, State: r,
 		Now: func() time.Time { return r.now }, Logger: slog.New(slog.DiscardHandler),
@@ -104,7 +104,7 @@ func (r *region) join() *node {
 	return n
 }
 
-func (r *region) start(n *node, cfg Config) {
+func (r *region) start(n *fakeNode, cfg Config) {
 	n.Counter = Open(cfg)
 	r.tb.Cleanup(n.Counter.Close)
 }
@@ -112,7 +112,7 @@ func (r *region) start(n *node, cfg Config) {
 // restart reopens the node an hour later. Unless the node was closed first, this simulates a crash. A node numbers its
 // starts, and the last parameter is added to that number. Pass 1 for a plain restart, or 2 to simulate that the node
 // was started once more in between.
-func (r *region) restart(n *node, processes uint64) {
+func (r *region) restart(n *fakeNode, processes uint64) {
 	cfg := n.cfg
 	r.now = r.now.Add(time.Hour)
 	cfg.First = false
@@ -215,8 +215,8 @@ func TestReportAddsUpSavedAndUnsavedCountsOfAllNodes(t *testing.T) {
 // crash. The usage report must give the time from which its counts are complete, so that nobody mistakes a used key for
 // an unused one.
 func TestEventsThatMayLoseCountsLeaveAGap(t *testing.T) {
-	damage := func(f func([]byte) []byte) func(*region, *node) {
-		return func(r *region, n *node) {
+	damage := func(f func([]byte) []byte) func(*region, *fakeNode) {
+		return func(r *region, n *fakeNode) {
 			n.Close()
 			text, err := os.ReadFile(n.cfg.Path)
 			must(r.tb, errors.Join(err, os.WriteFile(n.cfg.Path, f(text), 0o600)))
@@ -224,25 +224,25 @@ func TestEventsThatMayLoseCountsLeaveAGap(t *testing.T) {
 		}
 	}
 	for name, tt := range map[string]struct {
-		happens func(*region, *node)
+		happens func(*region, *fakeNode)
 		callers string
 		gap     bool
 	}{
-		"a graceful stop": {func(r *region, n *node) {
+		"a graceful stop": {func(r *region, n *fakeNode) {
 			n.Close()
 			r.restart(n, 1)
 		}, "app:2", false},
-		"a kill": {func(r *region, n *node) { r.restart(n, 1) }, "app:1", true},
-		"a run of a build that does not count": {func(r *region, n *node) {
+		"a kill": {func(r *region, n *fakeNode) { r.restart(n, 1) }, "app:1", true},
+		"a run of a build that does not count": {func(r *region, n *fakeNode) {
 			n.Close()
 			r.restart(n, 2)
 		}, "app:2", true},
-		"a file that is removed between runs": {func(r *region, n *node) {
+		"a file that is removed between runs": {func(r *region, n *fakeNode) {
 			n.Close()
 			must(r.tb, os.Remove(n.cfg.Path))
 			r.restart(n, 1)
 		}, "", true},
-		"a file that is removed during a run": {func(r *region, n *node) { must(r.tb, os.Remove(n.cfg.Path)) }, "app:1", true},
+		"a file that is removed during a run": {func(r *region, n *fakeNode) { must(r.tb, os.Remove(n.cfg.Path)) }, "app:1", true},
 		"an empty file":                       {damage(func([]byte) []byte { return nil }), "", true},
 		"a truncated file":                    {damage(func(b []byte) []byte { return b[:2*os.Getpagesize()] }), "", true},
 		"a corrupt name of a user": {damage(func(b []byte) []byte {
@@ -362,8 +362,8 @@ func TestASaveThatFailsLosesNothing(t *testing.T) {
 
 func TestLimitsOfReportRowsAndUnsavedCounters(t *testing.T) {
 	r := newRegion(t, 0)
-	n := &node{Counter: Open(Config{First: true, State: r, Now: func() time.Time { return r.now }})}
-	r.nodes = []*node{n}
+	n := &fakeNode{Counter: Open(Config{First: true, State: r, Now: func() time.Time { return r.now }})}
+	r.nodes = []*fakeNode{n}
 	// count records one call for each number in the range, each with a different key version. Up to the number MaxRows,
 	// each call also has a different caller, and so gets its own row in a report.
 	count := func(id crypto.KeyID, from, to int) {

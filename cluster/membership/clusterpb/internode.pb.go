@@ -2,7 +2,7 @@
 // versions:
 // 	protoc-gen-go v1.36.12
 // 	protoc        v3.21.12
-// source: cluster/internal/clusterpb/internode.proto
+// source: cluster/membership/clusterpb/internode.proto
 
 // Calls between the nodes of one region.
 
@@ -75,11 +75,11 @@ func (x Proposed_Outcome) String() string {
 }
 
 func (Proposed_Outcome) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_internal_clusterpb_internode_proto_enumTypes[0].Descriptor()
+	return file_cluster_membership_clusterpb_internode_proto_enumTypes[0].Descriptor()
 }
 
 func (Proposed_Outcome) Type() protoreflect.EnumType {
-	return &file_cluster_internal_clusterpb_internode_proto_enumTypes[0]
+	return &file_cluster_membership_clusterpb_internode_proto_enumTypes[0]
 }
 
 func (x Proposed_Outcome) Number() protoreflect.EnumNumber {
@@ -88,7 +88,7 @@ func (x Proposed_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Proposed_Outcome.Descriptor instead.
 func (Proposed_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{2, 0}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{2, 0}
 }
 
 type ProposeRequest struct {
@@ -104,7 +104,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[0]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -116,7 +116,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[0]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -129,7 +129,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{0}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{0}
 }
 
 func (x *ProposeRequest) GetCommands() [][]byte {
@@ -156,7 +156,7 @@ type ProposeResponse struct {
 
 func (x *ProposeResponse) Reset() {
 	*x = ProposeResponse{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[1]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -168,7 +168,7 @@ func (x *ProposeResponse) String() string {
 func (*ProposeResponse) ProtoMessage() {}
 
 func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[1]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -181,7 +181,7 @@ func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeResponse.ProtoReflect.Descriptor instead.
 func (*ProposeResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{1}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *ProposeResponse) GetProposed() []*Proposed {
@@ -203,7 +203,7 @@ type Proposed struct {
 
 func (x *Proposed) Reset() {
 	*x = Proposed{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[2]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -215,7 +215,7 @@ func (x *Proposed) String() string {
 func (*Proposed) ProtoMessage() {}
 
 func (x *Proposed) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[2]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -228,7 +228,7 @@ func (x *Proposed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proposed.ProtoReflect.Descriptor instead.
 func (*Proposed) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{2}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Proposed) GetOutcome() Proposed_Outcome {
@@ -260,7 +260,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[3]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -272,7 +272,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[3]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -285,7 +285,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{3}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{3}
 }
 
 type ReadIndexResponse struct {
@@ -299,7 +299,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[4]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -311,7 +311,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[4]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -324,7 +324,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{4}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ReadIndexResponse) GetLeading() bool {
@@ -349,7 +349,7 @@ type ConfirmRequest struct {
 
 func (x *ConfirmRequest) Reset() {
 	*x = ConfirmRequest{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[5]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -361,7 +361,7 @@ func (x *ConfirmRequest) String() string {
 func (*ConfirmRequest) ProtoMessage() {}
 
 func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[5]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -374,7 +374,7 @@ func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{5}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{5}
 }
 
 type ConfirmResponse struct {
@@ -390,7 +390,7 @@ type ConfirmResponse struct {
 
 func (x *ConfirmResponse) Reset() {
 	*x = ConfirmResponse{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[6]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -402,7 +402,7 @@ func (x *ConfirmResponse) String() string {
 func (*ConfirmResponse) ProtoMessage() {}
 
 func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[6]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -415,7 +415,7 @@ func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{6}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ConfirmResponse) GetTerm() uint64 {
@@ -460,7 +460,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[7]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -472,7 +472,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[7]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -485,7 +485,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{7}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RenewRequest) GetTerm() uint64 {
@@ -567,7 +567,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[8]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -579,7 +579,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[8]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -592,7 +592,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{8}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RenewResponse) GetGranted() bool {
@@ -653,7 +653,7 @@ type AckRequest struct {
 
 func (x *AckRequest) Reset() {
 	*x = AckRequest{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[9]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -665,7 +665,7 @@ func (x *AckRequest) String() string {
 func (*AckRequest) ProtoMessage() {}
 
 func (x *AckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[9]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -678,7 +678,7 @@ func (x *AckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckRequest.ProtoReflect.Descriptor instead.
 func (*AckRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{9}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *AckRequest) GetApplied() uint64 {
@@ -696,7 +696,7 @@ type AckResponse struct {
 
 func (x *AckResponse) Reset() {
 	*x = AckResponse{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[10]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -708,7 +708,7 @@ func (x *AckResponse) String() string {
 func (*AckResponse) ProtoMessage() {}
 
 func (x *AckResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[10]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -721,7 +721,7 @@ func (x *AckResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckResponse.ProtoReflect.Descriptor instead.
 func (*AckResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{10}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{10}
 }
 
 type LeftRequest struct {
@@ -735,7 +735,7 @@ type LeftRequest struct {
 
 func (x *LeftRequest) Reset() {
 	*x = LeftRequest{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[11]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -747,7 +747,7 @@ func (x *LeftRequest) String() string {
 func (*LeftRequest) ProtoMessage() {}
 
 func (x *LeftRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[11]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -760,7 +760,7 @@ func (x *LeftRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftRequest.ProtoReflect.Descriptor instead.
 func (*LeftRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{11}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LeftRequest) GetTerm() uint64 {
@@ -792,7 +792,7 @@ type LeftResponse struct {
 
 func (x *LeftResponse) Reset() {
 	*x = LeftResponse{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[12]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -804,7 +804,7 @@ func (x *LeftResponse) String() string {
 func (*LeftResponse) ProtoMessage() {}
 
 func (x *LeftResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[12]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -817,7 +817,7 @@ func (x *LeftResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftResponse.ProtoReflect.Descriptor instead.
 func (*LeftResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{12}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{12}
 }
 
 type GreetRequest struct {
@@ -830,7 +830,7 @@ type GreetRequest struct {
 
 func (x *GreetRequest) Reset() {
 	*x = GreetRequest{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[13]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -842,7 +842,7 @@ func (x *GreetRequest) String() string {
 func (*GreetRequest) ProtoMessage() {}
 
 func (x *GreetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[13]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -855,7 +855,7 @@ func (x *GreetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GreetRequest.ProtoReflect.Descriptor instead.
 func (*GreetRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{13}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GreetRequest) GetIncarnation() []byte {
@@ -878,7 +878,7 @@ type GreetResponse struct {
 
 func (x *GreetResponse) Reset() {
 	*x = GreetResponse{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[14]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -890,7 +890,7 @@ func (x *GreetResponse) String() string {
 func (*GreetResponse) ProtoMessage() {}
 
 func (x *GreetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[14]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -903,7 +903,7 @@ func (x *GreetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GreetResponse.ProtoReflect.Descriptor instead.
 func (*GreetResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{14}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GreetResponse) GetAccepted() bool {
@@ -940,7 +940,7 @@ type Run struct {
 
 func (x *Run) Reset() {
 	*x = Run{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[15]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -952,7 +952,7 @@ func (x *Run) String() string {
 func (*Run) ProtoMessage() {}
 
 func (x *Run) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[15]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -965,7 +965,7 @@ func (x *Run) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Run.ProtoReflect.Descriptor instead.
 func (*Run) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{15}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Run) GetStart() uint64 {
@@ -990,7 +990,7 @@ type IdentifyRequest struct {
 
 func (x *IdentifyRequest) Reset() {
 	*x = IdentifyRequest{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[16]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1002,7 +1002,7 @@ func (x *IdentifyRequest) String() string {
 func (*IdentifyRequest) ProtoMessage() {}
 
 func (x *IdentifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[16]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1015,7 +1015,7 @@ func (x *IdentifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyRequest.ProtoReflect.Descriptor instead.
 func (*IdentifyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{16}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{16}
 }
 
 type EnterRequest struct {
@@ -1023,7 +1023,7 @@ type EnterRequest struct {
 	Run   *Run                   `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	// The sender's configured address.
 	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	// The sender's encoded peer list: see admission.PeerList.
+	// The sender's encoded peer list: see members.PeerList.
 	Book          []byte `protobuf:"bytes,3,opt,name=book,proto3" json:"book,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1031,7 +1031,7 @@ type EnterRequest struct {
 
 func (x *EnterRequest) Reset() {
 	*x = EnterRequest{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[17]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1043,7 +1043,7 @@ func (x *EnterRequest) String() string {
 func (*EnterRequest) ProtoMessage() {}
 
 func (x *EnterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[17]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1056,7 +1056,7 @@ func (x *EnterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnterRequest.ProtoReflect.Descriptor instead.
 func (*EnterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{17}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *EnterRequest) GetRun() *Run {
@@ -1120,7 +1120,7 @@ type EnterResponse struct {
 
 func (x *EnterResponse) Reset() {
 	*x = EnterResponse{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[18]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1132,7 +1132,7 @@ func (x *EnterResponse) String() string {
 func (*EnterResponse) ProtoMessage() {}
 
 func (x *EnterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[18]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1145,7 +1145,7 @@ func (x *EnterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnterResponse.ProtoReflect.Descriptor instead.
 func (*EnterResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{18}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *EnterResponse) GetLetIn() bool {
@@ -1287,7 +1287,7 @@ type CompareStateRequest struct {
 
 func (x *CompareStateRequest) Reset() {
 	*x = CompareStateRequest{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[19]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1299,7 +1299,7 @@ func (x *CompareStateRequest) String() string {
 func (*CompareStateRequest) ProtoMessage() {}
 
 func (x *CompareStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[19]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1312,7 +1312,7 @@ func (x *CompareStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareStateRequest.ProtoReflect.Descriptor instead.
 func (*CompareStateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{19}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CompareStateRequest) GetIndex() uint64 {
@@ -1348,7 +1348,7 @@ type CompareStateResponse struct {
 
 func (x *CompareStateResponse) Reset() {
 	*x = CompareStateResponse{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[20]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1360,7 +1360,7 @@ func (x *CompareStateResponse) String() string {
 func (*CompareStateResponse) ProtoMessage() {}
 
 func (x *CompareStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[20]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1373,7 +1373,7 @@ func (x *CompareStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareStateResponse.ProtoReflect.Descriptor instead.
 func (*CompareStateResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{20}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CompareStateResponse) GetKnown() bool {
@@ -1408,7 +1408,7 @@ type FetchStateRequest struct {
 
 func (x *FetchStateRequest) Reset() {
 	*x = FetchStateRequest{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[21]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1420,7 +1420,7 @@ func (x *FetchStateRequest) String() string {
 func (*FetchStateRequest) ProtoMessage() {}
 
 func (x *FetchStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[21]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1433,7 +1433,7 @@ func (x *FetchStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchStateRequest.ProtoReflect.Descriptor instead.
 func (*FetchStateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{21}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FetchStateRequest) GetMinIndex() uint64 {
@@ -1453,7 +1453,7 @@ type FetchStateResponse struct {
 
 func (x *FetchStateResponse) Reset() {
 	*x = FetchStateResponse{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[22]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1465,7 +1465,7 @@ func (x *FetchStateResponse) String() string {
 func (*FetchStateResponse) ProtoMessage() {}
 
 func (x *FetchStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[22]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1478,7 +1478,7 @@ func (x *FetchStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchStateResponse.ProtoReflect.Descriptor instead.
 func (*FetchStateResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{22}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *FetchStateResponse) GetHeader() *StateHeader {
@@ -1512,7 +1512,7 @@ type StateHeader struct {
 
 func (x *StateHeader) Reset() {
 	*x = StateHeader{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[23]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1524,7 +1524,7 @@ func (x *StateHeader) String() string {
 func (*StateHeader) ProtoMessage() {}
 
 func (x *StateHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[23]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1537,7 +1537,7 @@ func (x *StateHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateHeader.ProtoReflect.Descriptor instead.
 func (*StateHeader) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{23}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *StateHeader) GetIndex() uint64 {
@@ -1597,7 +1597,7 @@ type DescribeRequest struct {
 
 func (x *DescribeRequest) Reset() {
 	*x = DescribeRequest{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[24]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1609,7 +1609,7 @@ func (x *DescribeRequest) String() string {
 func (*DescribeRequest) ProtoMessage() {}
 
 func (x *DescribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[24]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1622,7 +1622,7 @@ func (x *DescribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeRequest.ProtoReflect.Descriptor instead.
 func (*DescribeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{24}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{24}
 }
 
 type DescribeResponse struct {
@@ -1635,7 +1635,7 @@ type DescribeResponse struct {
 
 func (x *DescribeResponse) Reset() {
 	*x = DescribeResponse{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[25]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1647,7 +1647,7 @@ func (x *DescribeResponse) String() string {
 func (*DescribeResponse) ProtoMessage() {}
 
 func (x *DescribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[25]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1660,7 +1660,7 @@ func (x *DescribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeResponse.ProtoReflect.Descriptor instead.
 func (*DescribeResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{25}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DescribeResponse) GetStatusJson() []byte {
@@ -1679,7 +1679,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[26]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1691,7 +1691,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[26]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1704,7 +1704,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{26}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *HandOverRequest) GetTo() string {
@@ -1722,7 +1722,7 @@ type HandOverResponse struct {
 
 func (x *HandOverResponse) Reset() {
 	*x = HandOverResponse{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[27]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1734,7 +1734,7 @@ func (x *HandOverResponse) String() string {
 func (*HandOverResponse) ProtoMessage() {}
 
 func (x *HandOverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[27]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1747,7 +1747,7 @@ func (x *HandOverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverResponse.ProtoReflect.Descriptor instead.
 func (*HandOverResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{27}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{27}
 }
 
 type ProbeRequest struct {
@@ -1761,7 +1761,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[28]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1773,7 +1773,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[28]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1786,7 +1786,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{28}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ProbeRequest) GetPadding() []byte {
@@ -1814,7 +1814,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[29]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1826,7 +1826,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[29]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1839,7 +1839,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{29}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ProbeResponse) GetPadding() []byte {
@@ -1867,7 +1867,7 @@ type CanLeadRequest struct {
 
 func (x *CanLeadRequest) Reset() {
 	*x = CanLeadRequest{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[30]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1879,7 +1879,7 @@ func (x *CanLeadRequest) String() string {
 func (*CanLeadRequest) ProtoMessage() {}
 
 func (x *CanLeadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[30]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1892,7 +1892,7 @@ func (x *CanLeadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanLeadRequest.ProtoReflect.Descriptor instead.
 func (*CanLeadRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{30}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CanLeadRequest) GetCommitIndex() uint64 {
@@ -1919,7 +1919,7 @@ type CanLeadResponse struct {
 
 func (x *CanLeadResponse) Reset() {
 	*x = CanLeadResponse{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[31]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1931,7 +1931,7 @@ func (x *CanLeadResponse) String() string {
 func (*CanLeadResponse) ProtoMessage() {}
 
 func (x *CanLeadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[31]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1944,7 +1944,7 @@ func (x *CanLeadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanLeadResponse.ProtoReflect.Descriptor instead.
 func (*CanLeadResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{31}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CanLeadResponse) GetProblem() string {
@@ -1966,7 +1966,7 @@ type CertifyRequest struct {
 
 func (x *CertifyRequest) Reset() {
 	*x = CertifyRequest{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[32]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1978,7 +1978,7 @@ func (x *CertifyRequest) String() string {
 func (*CertifyRequest) ProtoMessage() {}
 
 func (x *CertifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[32]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1991,7 +1991,7 @@ func (x *CertifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertifyRequest.ProtoReflect.Descriptor instead.
 func (*CertifyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{32}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CertifyRequest) GetMinIndex() uint64 {
@@ -2026,7 +2026,7 @@ type CertifyResponse struct {
 
 func (x *CertifyResponse) Reset() {
 	*x = CertifyResponse{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[33]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2038,7 +2038,7 @@ func (x *CertifyResponse) String() string {
 func (*CertifyResponse) ProtoMessage() {}
 
 func (x *CertifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[33]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2051,7 +2051,7 @@ func (x *CertifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertifyResponse.ProtoReflect.Descriptor instead.
 func (*CertifyResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{33}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CertifyResponse) GetNodeCertificate() []byte {
@@ -2107,7 +2107,7 @@ type RecallRequest struct {
 
 func (x *RecallRequest) Reset() {
 	*x = RecallRequest{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[34]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2119,7 +2119,7 @@ func (x *RecallRequest) String() string {
 func (*RecallRequest) ProtoMessage() {}
 
 func (x *RecallRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[34]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2132,7 +2132,7 @@ func (x *RecallRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecallRequest.ProtoReflect.Descriptor instead.
 func (*RecallRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{34}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RecallRequest) GetQuestion() []byte {
@@ -2159,7 +2159,7 @@ type RecallResponse struct {
 
 func (x *RecallResponse) Reset() {
 	*x = RecallResponse{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[35]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2171,7 +2171,7 @@ func (x *RecallResponse) String() string {
 func (*RecallResponse) ProtoMessage() {}
 
 func (x *RecallResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[35]
+	mi := &file_cluster_membership_clusterpb_internode_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2184,7 +2184,7 @@ func (x *RecallResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecallResponse.ProtoReflect.Descriptor instead.
 func (*RecallResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{35}
+	return file_cluster_membership_clusterpb_internode_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RecallResponse) GetAnswer() []byte {
@@ -2201,11 +2201,11 @@ func (x *RecallResponse) GetTopic() string {
 	return ""
 }
 
-var File_cluster_internal_clusterpb_internode_proto protoreflect.FileDescriptor
+var File_cluster_membership_clusterpb_internode_proto protoreflect.FileDescriptor
 
-const file_cluster_internal_clusterpb_internode_proto_rawDesc = "" +
+const file_cluster_membership_clusterpb_internode_proto_rawDesc = "" +
 	"\n" +
-	"*cluster/internal/clusterpb/internode.proto\x12\x13meridian.cluster.v1\"E\n" +
+	",cluster/membership/clusterpb/internode.proto\x12\x13meridian.cluster.v1\"E\n" +
 	"\x0eProposeRequest\x12\x1a\n" +
 	"\bcommands\x18\x01 \x03(\fR\bcommands\x12\x17\n" +
 	"\ahold_ms\x18\x02 \x01(\rR\x06holdMs\"L\n" +
@@ -2380,23 +2380,23 @@ const file_cluster_internal_clusterpb_internode_proto_rawDesc = "" +
 	"\x05Probe\x12!.meridian.cluster.v1.ProbeRequest\x1a\".meridian.cluster.v1.ProbeResponse\x12T\n" +
 	"\aCanLead\x12#.meridian.cluster.v1.CanLeadRequest\x1a$.meridian.cluster.v1.CanLeadResponse\x12T\n" +
 	"\aCertify\x12#.meridian.cluster.v1.CertifyRequest\x1a$.meridian.cluster.v1.CertifyResponse\x12Q\n" +
-	"\x06Recall\x12\".meridian.cluster.v1.RecallRequest\x1a#.meridian.cluster.v1.RecallResponseB%Z#meridian/cluster/internal/clusterpbb\x06proto3"
+	"\x06Recall\x12\".meridian.cluster.v1.RecallRequest\x1a#.meridian.cluster.v1.RecallResponseB'Z%meridian/cluster/membership/clusterpbb\x06proto3"
 
 var (
-	file_cluster_internal_clusterpb_internode_proto_rawDescOnce sync.Once
-	file_cluster_internal_clusterpb_internode_proto_rawDescData []byte
+	file_cluster_membership_clusterpb_internode_proto_rawDescOnce sync.Once
+	file_cluster_membership_clusterpb_internode_proto_rawDescData []byte
 )
 
-func file_cluster_internal_clusterpb_internode_proto_rawDescGZIP() []byte {
-	file_cluster_internal_clusterpb_internode_proto_rawDescOnce.Do(func() {
-		file_cluster_internal_clusterpb_internode_proto_rawDescData = protoimpl.X.CompressGZIP(unsafe.Slice(unsafe.StringData(file_cluster_internal_clusterpb_internode_proto_rawDesc), len(file_cluster_internal_clusterpb_internode_proto_rawDesc)))
+func file_cluster_membership_clusterpb_internode_proto_rawDescGZIP() []byte {
+	file_cluster_membership_clusterpb_internode_proto_rawDescOnce.Do(func() {
+		file_cluster_membership_clusterpb_internode_proto_rawDescData = protoimpl.X.CompressGZIP(unsafe.Slice(unsafe.StringData(file_cluster_membership_clusterpb_internode_proto_rawDesc), len(file_cluster_membership_clusterpb_internode_proto_rawDesc)))
 	})
-	return file_cluster_internal_clusterpb_internode_proto_rawDescData
+	return file_cluster_membership_clusterpb_internode_proto_rawDescData
 }
 
-var file_cluster_internal_clusterpb_internode_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_internal_clusterpb_internode_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
-var file_cluster_internal_clusterpb_internode_proto_goTypes = []any{
+var file_cluster_membership_clusterpb_internode_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_cluster_membership_clusterpb_internode_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_cluster_membership_clusterpb_internode_proto_goTypes = []any{
 	(Proposed_Outcome)(0),        // 0: meridian.cluster.v1.Proposed.Outcome
 	(*ProposeRequest)(nil),       // 1: meridian.cluster.v1.ProposeRequest
 	(*ProposeResponse)(nil),      // 2: meridian.cluster.v1.ProposeResponse
@@ -2436,7 +2436,7 @@ var file_cluster_internal_clusterpb_internode_proto_goTypes = []any{
 	(*RecallResponse)(nil),       // 36: meridian.cluster.v1.RecallResponse
 	nil,                          // 37: meridian.cluster.v1.EnterResponse.ArrivingEntry
 }
-var file_cluster_internal_clusterpb_internode_proto_depIdxs = []int32{
+var file_cluster_membership_clusterpb_internode_proto_depIdxs = []int32{
 	3,  // 0: meridian.cluster.v1.ProposeResponse.proposed:type_name -> meridian.cluster.v1.Proposed
 	0,  // 1: meridian.cluster.v1.Proposed.outcome:type_name -> meridian.cluster.v1.Proposed.Outcome
 	16, // 2: meridian.cluster.v1.EnterRequest.run:type_name -> meridian.cluster.v1.Run
@@ -2485,27 +2485,27 @@ var file_cluster_internal_clusterpb_internode_proto_depIdxs = []int32{
 	0,  // [0:7] is the sub-list for field type_name
 }
 
-func init() { file_cluster_internal_clusterpb_internode_proto_init() }
-func file_cluster_internal_clusterpb_internode_proto_init() {
-	if File_cluster_internal_clusterpb_internode_proto != nil {
+func init() { file_cluster_membership_clusterpb_internode_proto_init() }
+func file_cluster_membership_clusterpb_internode_proto_init() {
+	if File_cluster_membership_clusterpb_internode_proto != nil {
 		return
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
-			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_internal_clusterpb_internode_proto_rawDesc), len(file_cluster_internal_clusterpb_internode_proto_rawDesc)),
+			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_membership_clusterpb_internode_proto_rawDesc), len(file_cluster_membership_clusterpb_internode_proto_rawDesc)),
 			NumEnums:      1,
 			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
-		GoTypes:           file_cluster_internal_clusterpb_internode_proto_goTypes,
-		DependencyIndexes: file_cluster_internal_clusterpb_internode_proto_depIdxs,
-		EnumInfos:         file_cluster_internal_clusterpb_internode_proto_enumTypes,
-		MessageInfos:      file_cluster_internal_clusterpb_internode_proto_msgTypes,
+		GoTypes:           file_cluster_membership_clusterpb_internode_proto_goTypes,
+		DependencyIndexes: file_cluster_membership_clusterpb_internode_proto_depIdxs,
+		EnumInfos:         file_cluster_membership_clusterpb_internode_proto_enumTypes,
+		MessageInfos:      file_cluster_membership_clusterpb_internode_proto_msgTypes,
 	}.Build()
-	File_cluster_internal_clusterpb_internode_proto = out.File
-	file_cluster_internal_clusterpb_internode_proto_goTypes = nil
-	file_cluster_internal_clusterpb_internode_proto_depIdxs = nil
+	File_cluster_membership_clusterpb_internode_proto = out.File
+	file_cluster_membership_clusterpb_internode_proto_goTypes = nil
+	file_cluster_membership_clusterpb_internode_proto_depIdxs = nil
 }

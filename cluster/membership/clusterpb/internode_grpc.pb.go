@@ -2,7 +2,7 @@
 // versions:
 // - protoc-gen-go-grpc v1.6.2
 // - protoc             v3.21.12
-// source: cluster/internal/clusterpb/internode.proto
+// source: cluster/membership/clusterpb/internode.proto
 
 // Calls between the nodes of one region.
 
@@ -779,5 +779,5 @@ var Internode_ServiceDesc = grpc.ServiceDesc{
 			ServerStreams: true,
 		},
 	},
-	Metadata: "cluster/internal/clusterpb/internode.proto",
+	Metadata: "cluster/membership/clusterpb/internode.proto",
 }

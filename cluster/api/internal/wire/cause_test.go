@@ -51,14 +51,14 @@ var reviewedOperands = map[string][]string{
 	"actions/ram/policy_check.go":         {"name"},
 	"actions/ram/trust.go":                {"claimsParam.Name", "trust.ErrNewerCharacter.Error()"},
 	"actions/replicas/pair.go":            {"defaultKeyParam.Name", "keepKeysParam.Name", "regionParam.Name"},
-	"aws/arn.go":                          {"name"},
-	"aws/crypto.go":                       {"keyField"},
-	"aws/input.go":                        {"high", "kindNames[kind]", "limit", "low", "name", "reason", "strings.Clone(name)"},
-	"aws/names.go":                        {"field", "reason"},
-	"aws/tags.go":                         {"field", "high", "low"},
-	"wire/claim_missing.go":               {"name"},
-	"wire/claim_v1.go":                    {"name"},
-	"wire/errors.go":                      {"name", "problem", "reason"},
+	"internal/aws/arn.go":                 {"name"},
+	"internal/aws/crypto.go":              {"keyField"},
+	"internal/aws/input.go":               {"high", "kindNames[kind]", "limit", "low", "name", "reason", "strings.Clone(name)"},
+	"internal/aws/names.go":               {"field", "reason"},
+	"internal/aws/tags.go":                {"field", "high", "low"},
+	"internal/wire/claim_missing.go":      {"name"},
+	"internal/wire/claim_v1.go":           {"name"},
+	"internal/wire/errors.go":             {"name", "problem", "reason"},
 }
 
 // The cause of a rejection goes into the audit log, so it must never quote the request. This test reads the source, and
@@ -96,12 +96,12 @@ func TestCausesHoldNothingFromTheRequest(t *testing.T) {
 // paths, relative to cluster/api.
 func parseAPISources(t *testing.T) map[string]*ast.File {
 	files := map[string]*ast.File{}
-	err := filepath.WalkDir("..", func(path string, _ fs.DirEntry, err error) error {
+	err := filepath.WalkDir("../..", func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return err
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
-		files[strings.TrimPrefix(filepath.ToSlash(path), "../")] = file
+		files[strings.TrimPrefix(filepath.ToSlash(path), "../../")] = file
 		return err
 	})
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 )
 
 func TestErrorCodesMatchThePublishedStatusesAndMessages(t *testing.T) {
-	text, err := os.ReadFile("../testdata/errors.json")
+	text, err := os.ReadFile("../../testdata/errors.json")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,11 +13,11 @@ import (
 )
 
 // copyOf returns another host that has a copy of the node's current disk, and so the same id.
-func (r *region) copyOf(n *node) *node {
-	return &node{region: r, id: n.id, address: "elsewhere:1", dir: r.save(n), key: n.key}
+func (r *region) copyOf(n *simNode) *simNode {
+	return &simNode{region: r, id: n.id, address: "elsewhere:1", dir: r.save(n), key: n.key}
 }
 
-func (r *region) awaitDuplicateExit(n *node) {
+func (r *region) awaitDuplicateExit(n *simNode) {
 	r.Helper()
 	r.await("the copy ends", func() bool { return errors.Is(n.exitError(), node.ErrDuplicateNode) })
 }
@@ -34,7 +34,7 @@ func TestCopies(t *testing.T) {
 						original, second = second, original
 					}
 					twin := r.copyOf(original)
-					r.kill([]*node{second, third}[:down]...)
+					r.kill([]*simNode{second, third}[:down]...)
 					r.start(twin)
 					defer r.kill(twin)
 					r.awaitDuplicateExit(twin)
@@ -127,7 +127,7 @@ func (r *region) awaitAddressesKnown() {
 	for _, n := range r.nodes {
 		r.write(n)
 		r.await(n.id+" knows all addresses", func() bool {
-			return slices.EqualFunc(n.status().Peers, r.nodes, func(m node.PeerStatus, n *node) bool { return m.Address == n.address })
+			return slices.EqualFunc(n.status().Peers, r.nodes, func(m node.PeerStatus, n *simNode) bool { return m.Address == n.address })
 		})
 	}
 }
@@ -136,7 +136,7 @@ func (r *region) awaitAddressesKnown() {
 // its new host name. No move may cause a membership change or be mistaken for a rolled-back disk.
 func TestAllAddressesChangeOneByOne(t *testing.T) {
 	simulate(t, byInit, func(r *region) {
-		move := func(n *node) {
+		move := func(n *simNode) {
 			r.stop(n)
 			n.address = "new-" + n.address
 			r.start(n)

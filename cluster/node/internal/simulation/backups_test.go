@@ -22,7 +22,7 @@ import (
 	"meridian/store/storepb"
 )
 
-func (n *node) backups() *node.Backups { return n.open.Load().Backups() }
+func (n *simNode) backups() *node.Backups { return n.open.Load().Backups() }
 
 // savedBackup is a backup file with the result of its check.
 type savedBackup struct {
@@ -30,7 +30,7 @@ type savedBackup struct {
 	file []byte
 }
 
-func (r *region) backUp(n *node, mayBeStale bool) savedBackup {
+func (r *region) backUp(n *simNode, mayBeStale bool) savedBackup {
 	r.Helper()
 	stream, err := n.backups().Open(r.Context(), mayBeStale)
 	r.must(err)
@@ -58,12 +58,12 @@ func (r *region) lists() *backup.RevocationFile {
 }
 
 // continueWith starts n as the only node of a restored or recovered region, and returns the recovery's report.
-func (r *region) continueWith(n *node) *node.RecoveryReport {
+func (r *region) continueWith(n *simNode) *node.RecoveryReport {
 	r.Helper()
 	r.former = append(r.former, r.nodes...)
 	r.era++
 	n.era = r.era
-	r.setNodes([]*node{n})
+	r.setNodes([]*simNode{n})
 	r.start(n)
 	r.awaitService(n)
 	report, err := node.PendingRecoveryReport(n.dir)
@@ -71,7 +71,7 @@ func (r *region) continueWith(n *node) *node.RecoveryReport {
 	return report
 }
 
-func (r *region) restoreOn(id string, b savedBackup) (*node, *node.RecoveryReport) {
+func (r *region) restoreOn(id string, b savedBackup) (*simNode, *node.RecoveryReport) {
 	r.Helper()
 	n := r.newHost(id)
 	r.voters = nil
@@ -81,7 +81,7 @@ func (r *region) restoreOn(id string, b savedBackup) (*node, *node.RecoveryRepor
 	return n, r.continueWith(n)
 }
 
-func (r *region) propose(n *node, c *storepb.Command) {
+func (r *region) propose(n *simNode, c *storepb.Command) {
 	r.Helper()
 	r.must(clustertest.ProposeWithRetry(r.Context(), n.open.Load(), c))
 }
@@ -96,7 +96,7 @@ func cancellation(key crypto.KeyID) *storepb.Command {
 }
 
 // key reads a key on a node. It returns nil if the key does not exist.
-func (r *region) key(n *node, id crypto.KeyID) (k *store.Key) {
+func (r *region) key(n *simNode, id crypto.KeyID) (k *store.Key) {
 	r.Helper()
 	err := n.open.Load().Read(r.Context(), func(v *store.View) (err error) {
 		k, err = v.Key(id)
@@ -117,7 +117,7 @@ func (r *region) stopAllFor(d time.Duration) {
 }
 
 // awaitForeignNodes waits until a node reports exactly these nodes as belonging to another region.
-func (r *region) awaitForeignNodes(at *node, ids ...string) {
+func (r *region) awaitForeignNodes(at *simNode, ids ...string) {
 	r.Helper()
 	slices.Sort(ids)
 	r.await(at.id+" tells of "+strings.Join(ids, ", "), func() bool {
@@ -279,13 +279,13 @@ func TestUnreadBackupBlocksNeitherAShutdownNorASnapshotInstall(t *testing.T) {
 	simulate(t, 3, func(r *region) {
 		leader, second, third := r.leaderAndFollowers()
 		var streams []io.Reader
-		for _, n := range []*node{leader, third} {
+		for _, n := range []*simNode{leader, third} {
 			stream, err := n.backups().Open(r.Context(), false)
 			r.must(err)
 			streams = append(streams, stream)
 		}
 		r.cut(third, leader, second)
-		for _, n := range []*node{leader, second} { // both compact their logs, so that the third needs a snapshot
+		for _, n := range []*simNode{leader, second} { // both compact their logs, so that the third needs a snapshot
 			n.configure = func(c *node.Config) { c.Timing.TrailingLogs = 1 }
 			r.restart(n)
 			r.write(n)

@@ -23,7 +23,7 @@ func (r *region) externalCA() *authority.CA {
 	return a
 }
 
-func (r *region) importCA(at *node, a *authority.CA) error {
+func (r *region) importCA(at *simNode, a *authority.CA) error {
 	_, err := at.members().ImportCA(r.Context(), node.CAImport{Authority: a, Nodes: true, API: r.voters == nil})
 	return err
 }
@@ -136,7 +136,7 @@ func TestRegionWithManualCertificatesCanImportACA(t *testing.T) {
 }
 
 // trusts reports whether the CA file of a node's host has exactly these roots.
-func (r *region) trusts(n *node, roots ...*x509.Certificate) bool {
+func (r *region) trusts(n *simNode, roots ...*x509.Certificate) bool {
 	return slices.EqualFunc(r.certificates(n.id+"-ca.crt"), roots, (*x509.Certificate).Equal)
 }
 
@@ -156,9 +156,9 @@ func TestImportDropsThePreviousRootFromEveryHost(t *testing.T) {
 
 // A node that was down during an import still has a certificate of the previous root.
 func TestPreviousRootStaysUntilTheLastNodeHasSwitched(t *testing.T) {
-	for name, end := range map[string]func(r *region, away *node){
-		"the node returns": func(r *region, away *node) { r.start(away) },
-		"an hour passes": func(r *region, _ *node) {
+	for name, end := range map[string]func(r *region, away *simNode){
+		"the node returns": func(r *region, away *simNode) { r.start(away) },
+		"an hour passes": func(r *region, _ *simNode) {
 			r.kill(r.nodes[:2]...) // Simulating an hour of running nodes is slow.
 			time.Sleep(time.Hour)
 			r.start(r.nodes[:2]...)

@@ -61,7 +61,7 @@ func (r *agedRegion) abandonRotation(key crypto.KeyID) {
 // damageRecords flips a bit in the checksum of each record that is in the given bucket and contains the given text. It
 // also writes the marker file that tells the node, at its next start, that its state is corrupt. The node must be
 // stopped.
-func (r *agedRegion) damageRecords(n *node, bucket, text string) {
+func (r *agedRegion) damageRecords(n *simNode, bucket, text string) {
 	r.Helper()
 	records := slices.DeleteFunc(r.records(n)[bucket], func(record []byte) bool {
 		return !bytes.Contains(record, []byte(text))

@@ -12,7 +12,7 @@ import (
 
 // meetDamageInARead starts a stopped node, corrupts one of its aliases, and reads that alias. It postpones the node's
 // periodic integrity check, so that the read is the first to find the corruption.
-func (r *agedRegion) meetDamageInARead(n *node) {
+func (r *agedRegion) meetDamageInARead(n *simNode) {
 	r.Helper()
 	r.day = 1000 * time.Hour
 	r.start(n)

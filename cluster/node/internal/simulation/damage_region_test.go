@@ -61,14 +61,14 @@ func simulateAged(t *testing.T, nodes int, schedule func(*agedRegion)) {
 	})
 }
 
-func (r *agedRegion) propose(n *node, c *storepb.Command) {
+func (r *agedRegion) propose(n *simNode, c *storepb.Command) {
 	r.Helper()
 	r.must(clustertest.ProposeWithRetry(r.Context(), n.open.Load(), c))
 }
 
 // destroyKey creates a key, deletes it and purges it, so that the state has a tombstone. The node is stopped while the
 // clock passes the two waiting periods, before the deletion and before the purge.
-func (r *agedRegion) destroyKey(n *node) {
+func (r *agedRegion) destroyKey(n *simNode) {
 	key, err := clustertest.CreateKey(r.Context(), n.open.Load(), regionName)
 	r.must(err)
 	r.propose(n, &storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{
@@ -87,7 +87,7 @@ func (r *agedRegion) destroyKey(n *node) {
 }
 
 // addKey creates a key with tags, a policy, an alias and a ciphertext. It also creates an import token.
-func (r *agedRegion) addKey(n *node, alias string) {
+func (r *agedRegion) addKey(n *simNode, alias string) {
 	open := n.open.Load()
 	key, err := clustertest.CreateKeyWith(r.Context(), open, regionName, &storepb.CreateKey{
 		Algorithm:          uint32(crypto.AlgorithmXAES256GCM),
@@ -120,7 +120,7 @@ func (r *agedRegion) addKey(n *node, alias string) {
 	}}})
 }
 
-func (r *agedRegion) cipher(n *node, v *store.View, key crypto.KeyID) (*store.Key, crypto.Cipher) {
+func (r *agedRegion) cipher(n *simNode, v *store.View, key crypto.KeyID) (*store.Key, crypto.Cipher) {
 	k, err := v.Key(key)
 	r.must(err)
 	cipher, err := n.open.Load().Cipher(v, k, k.PrimaryVersion)
@@ -129,7 +129,7 @@ func (r *agedRegion) cipher(n *node, v *store.View, key crypto.KeyID) (*store.Ke
 }
 
 // checkDecrypts checks that each node serves, and decrypts every ciphertext.
-func (r *agedRegion) checkDecrypts(nodes ...*node) {
+func (r *agedRegion) checkDecrypts(nodes ...*simNode) {
 	r.Helper()
 	r.awaitService(nodes...)
 	for _, n := range nodes {
@@ -158,7 +158,7 @@ func (r *agedRegion) supervise(what string, holds func() bool) {
 				r.must(n.exitError())
 			}
 		}
-		return !slices.ContainsFunc(r.nodes, func(n *node) bool { return !n.serves() }) && holds()
+		return !slices.ContainsFunc(r.nodes, func(n *simNode) bool { return !n.serves() }) && holds()
 	})
 }
 
@@ -175,7 +175,7 @@ func (r *agedRegion) nextDay() {
 	}
 }
 
-func (r *agedRegion) newestSnapshot(n *node) (dir string, index uint64) {
+func (r *agedRegion) newestSnapshot(n *simNode) (dir string, index uint64) {
 	files, err := raft.NewFileSnapshotStoreWithLogger(n.dir, 1, hclog.NewNullLogger())
 	r.must(err)
 	list, err := files.List()
@@ -187,7 +187,7 @@ func (r *agedRegion) newestSnapshot(n *node) (dir string, index uint64) {
 }
 
 // records returns the bytes of a node's records, by bucket.
-func (r *agedRegion) records(n *node) map[string][][]byte {
+func (r *agedRegion) records(n *simNode) map[string][][]byte {
 	synctest.Wait()
 	path := r.file("copy.db")
 	r.must(os.WriteFile(path, r.readStart(filepath.Join(n.dir, "state.db")), 0o600))
@@ -218,7 +218,7 @@ func (r *agedRegion) readStart(path string) []byte {
 }
 
 // flipRecord flips one bit of one record in a bucket.
-func (r *agedRegion) flipRecord(n *node, bucket string, seed uint64) {
+func (r *agedRegion) flipRecord(n *simNode, bucket string, seed uint64) {
 	records := r.records(n)[bucket]
 	if len(records) == 0 {
 		r.Fatalf("bucket %s is empty", bucket)
@@ -246,7 +246,7 @@ func (r *agedRegion) flip(path string, text []byte, bit int) {
 // damageStateAndSnapshots kills a node, and flips a bit in one of its alias records. It then replaces the node's
 // snapshots with a single snapshot of that corrupt state, as version 0.6.0 could have taken. The returned function
 // repairs the state file, but not the snapshot.
-func (r *agedRegion) damageStateAndSnapshots(n *node) (undo func()) {
+func (r *agedRegion) damageStateAndSnapshots(n *simNode) (undo func()) {
 	r.kill(n)
 	path := filepath.Join(n.dir, "state.db")
 	record := r.records(n)["aliases"][0]

@@ -128,7 +128,7 @@ func TestOnlyCopyOfTheStateSurvivesAReadOfItsDamagedRecord(t *testing.T) {
 	})
 }
 
-func (r *agedRegion) failToReadDamage(n *node) {
+func (r *agedRegion) failToReadDamage(n *simNode) {
 	r.Helper()
 	r.awaitService(n)
 	err := n.open.Load().Read(r.Context(), func(v *store.View) error {

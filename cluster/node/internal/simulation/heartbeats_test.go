@@ -24,7 +24,7 @@ func (r *region) mixHeartbeats(seed uint64) {
 }
 
 // changeHeartbeat restarts nodes with another heartbeat timeout, one by one.
-func (r *region) changeHeartbeat(heartbeat time.Duration, nodes ...*node) {
+func (r *region) changeHeartbeat(heartbeat time.Duration, nodes ...*simNode) {
 	for _, n := range nodes {
 		r.stop(n)
 		n.heartbeat = heartbeat

@@ -19,10 +19,10 @@ import (
 // These helpers do the work of `meridian init`, `meridian join` and the operator.
 
 // newHost returns a host that has only a private key.
-func (r *region) newHost(id string) *node {
+func (r *region) newHost(id string) *simNode {
 	key, text, err := authority.NewKey()
 	r.must(errors.Join(err, os.WriteFile(r.file(id+".key"), text, 0o600)))
-	return &node{region: r, id: id, address: id + ":1", dir: r.file(id), key: key, era: r.era}
+	return &simNode{region: r, id: id, address: id + ":1", dir: r.file(id), key: key, era: r.era}
 }
 
 func (r *region) bootstrap() {
@@ -31,9 +31,9 @@ func (r *region) bootstrap() {
 	r.nodes = append(r.nodes, n)
 }
 
-func (n *node) members() *node.Membership { return n.open.Load().Membership() }
+func (n *simNode) members() *node.Membership { return n.open.Load().Membership() }
 
-func (r *region) token(at *node) join.Token {
+func (r *region) token(at *simNode) join.Token {
 	r.Helper()
 	r.awaitService(at)
 	token, _, err := at.members().Invite(r.Context(), 1, false)
@@ -42,7 +42,7 @@ func (r *region) token(at *node) join.Token {
 }
 
 // requestJoin sends a join request from host n.
-func (r *region) requestJoin(n *node, token join.Token, edits ...func(*join.Request)) (*join.Response, error) {
+func (r *region) requestJoin(n *simNode, token join.Token, edits ...func(*join.Request)) (*join.Response, error) {
 	own, errOwn := join.SelfSigned(n.key)
 	listener, errListener := r.listen("", n.address)
 	request := join.Request{
@@ -61,10 +61,10 @@ func (r *region) requestJoin(n *node, token join.Token, edits ...func(*join.Requ
 	return join.Host{Certificate: own, Listener: listener, Dial: n.transport().Dial}.Send(r.Context(), token, request)
 }
 
-func replacing(n *node) func(*join.Request) { return func(r *join.Request) { r.Replaces = n.id } }
+func replacing(n *simNode) func(*join.Request) { return func(r *join.Request) { r.Replaces = n.id } }
 
 // joinAndStart performs a complete join and waits until the new node serves.
-func (r *region) joinAndStart(n *node, token join.Token, edits ...func(*join.Request)) *node {
+func (r *region) joinAndStart(n *simNode, token join.Token, edits ...func(*join.Request)) *simNode {
 	r.Helper()
 	response, err := r.requestJoin(n, token, edits...)
 	r.must(err)
@@ -75,14 +75,14 @@ func (r *region) joinAndStart(n *node, token join.Token, edits ...func(*join.Req
 	return n
 }
 
-func (r *region) setNodes(nodes []*node) {
+func (r *region) setNodes(nodes []*simNode) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.nodes = nodes
 }
 
 // grow joins new hosts with the given ids to the region through an existing node, and immediately makes them voters.
-func (r *region) grow(at *node, ids ...string) (added []*node) {
+func (r *region) grow(at *simNode, ids ...string) (added []*simNode) {
 	r.Helper()
 	for _, id := range ids {
 		n := r.joinAndStart(r.newHost(id), r.token(at))
@@ -94,19 +94,19 @@ func (r *region) grow(at *node, ids ...string) (added []*node) {
 }
 
 // grownToThree returns the first node, which leads, and two that have joined it.
-func (r *region) grownToThree() (n1, n2, n3 *node) {
+func (r *region) grownToThree() (n1, n2, n3 *simNode) {
 	r.Helper()
 	r.grow(r.nodes[0], "n2", "n3")
 	return r.nodes[0], r.nodes[1], r.nodes[2]
 }
 
-func (r *region) assign(at, n *node, role roster.Role) {
+func (r *region) assign(at, n *simNode, role roster.Role) {
 	r.Helper()
 	r.must(at.members().Assign(r.Context(), n.id, role, false))
 }
 
 // configuration returns the ids in a node's latest Raft configuration, with non-voters in parentheses.
-func (n *node) configuration() string {
+func (n *simNode) configuration() string {
 	var ids []string
 	for _, m := range n.status().Peers {
 		if !m.Voter {
@@ -117,14 +117,14 @@ func (n *node) configuration() string {
 	return strings.Join(ids, " ")
 }
 
-func (r *region) awaitConfiguration(at *node, want string) {
+func (r *region) awaitConfiguration(at *simNode, want string) {
 	r.Helper()
 	r.await(at.id+" has "+want, func() bool { return at.configuration() == want })
 }
 
 // awaitRemoval waits until a node exits because it was removed, and checks that it also exits after a restart. It then
 // drops the node from r.nodes.
-func (r *region) awaitRemoval(n *node) {
+func (r *region) awaitRemoval(n *simNode) {
 	r.Helper()
 	r.await(n.id+" ends as removed", func() bool { return errors.Is(n.exitError(), node.ErrRemoved) })
 	r.restart(n)
@@ -137,9 +137,9 @@ func (r *region) awaitRemoval(n *node) {
 	r.forget(n)
 }
 
-func (r *region) forget(n *node) {
+func (r *region) forget(n *simNode) {
 	r.kill(n)
-	r.setNodes(slices.DeleteFunc(slices.Clone(r.nodes), func(other *node) bool { return other == n }))
+	r.setNodes(slices.DeleteFunc(slices.Clone(r.nodes), func(other *simNode) bool { return other == n }))
 }
 
 func (r *region) beforeSteps(f func(leader, step string)) {

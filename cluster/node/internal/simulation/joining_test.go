@@ -49,7 +49,7 @@ func TestRegionOfOneIsJoinedByAHostThatRebootsAndByAThird(t *testing.T) {
 // learns that the region has grown.
 func TestFirstNodeGoesBackToWhenItWasTheOnlyVoter(t *testing.T) {
 	t.Parallel()
-	awaitExit := func(r *region, n *node) {
+	awaitExit := func(r *region, n *simNode) {
 		r.await("it ends", func() bool {
 			return errors.Is(n.exitError(), node.ErrOutgrown) || errors.Is(n.exitError(), node.ErrForked)
 		})
@@ -118,7 +118,7 @@ func TestInvalidJoinsAreRejectedWithTheirReason(t *testing.T) {
 	simulate(t, byInit, func(r *region) {
 		n1, n2 := r.nodes[0], r.newHost("n2")
 		token := r.token(n1)
-		wantRejected := func(n *node, token join.Token, words string, edits ...func(*join.Request)) {
+		wantRejected := func(n *simNode, token join.Token, words string, edits ...func(*join.Request)) {
 			r.Helper()
 			_, err := r.requestJoin(n, token, edits...)
 			r.checkRejected(err, words)
@@ -162,7 +162,7 @@ func TestInvalidJoinsAreRejectedWithTheirReason(t *testing.T) {
 		wiped.dir = memdir.New(r.T)
 		r.start(wiped)
 		if !errors.Is(wiped.exitError(), node.ErrNoLog) {
-			r.Errorf("a node without its disk: %v; want cluster.ErrNoLog", wiped.exitError())
+			r.Errorf("a node without its disk: %v; want node.ErrNoLog", wiped.exitError())
 		}
 	})
 }
@@ -226,7 +226,7 @@ func TestReplacingADeadNodeAndThenTheLeader(t *testing.T) {
 		r.joinAndStart(r.newHost("n5"), r.token(n4), replacing(n1)) // n1 is the leader.
 		r.await("n1 is not ready", func() bool { return slices.Contains(n1.status().Refuses, protocol.NotReadyRemoved) })
 		if err := r.tryWrite(n1, awaitTimeout); !errors.Is(err, node.ErrStopped) {
-			r.Errorf("a write at a node that leaves: %v; want cluster.ErrStopped", err)
+			r.Errorf("a write at a node that leaves: %v; want node.ErrStopped", err)
 		}
 		r.checkNoLostWrites(n1)
 		r.awaitRemoval(n1)
@@ -271,7 +271,7 @@ func TestPowerFailsAtEachStep(t *testing.T) {
 		n1 := r.nodes[0]
 		n2 := r.joinAndStart(r.newHost("n2"), r.token(n1))
 		for _, change := range []struct {
-			of         *node
+			of         *simNode
 			role       roster.Role
 			step, want string
 		}{
@@ -309,7 +309,7 @@ func TestNodeReturnsAfterAllItsPeersWereReplaced(t *testing.T) {
 		n1, n2, away := r.grownToThree()
 		r.kill(away)
 		n4 := r.grow(n1, "n4", "n5")[0]
-		for _, n := range []*node{n2, n1} {
+		for _, n := range []*simNode{n2, n1} {
 			r.assign(n4, n, roster.Leaving)
 			r.awaitRemoval(n)
 		}

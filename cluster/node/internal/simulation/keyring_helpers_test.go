@@ -22,12 +22,12 @@ import (
 	"meridian/store/storepb"
 )
 
-func (n *node) nodeKeyFile() string       { return n.region.file(n.id + ".node-key") }
-func (n *node) custody() *custody.Custody { return n.open.Load().Custody() }
+func (n *simNode) nodeKeyFile() string       { return n.region.file(n.id + ".node-key") }
+func (n *simNode) custody() *custody.Custody { return n.open.Load().Custody() }
 
 // copyOfNodeKey returns a copy of the key with which the node currently unseals. It stands for what a thief of the
 // node's disk would have.
-func (r *region) copyOfNodeKey(n *node) seal.Provider {
+func (r *region) copyOfNodeKey(n *simNode) seal.Provider {
 	r.Helper()
 	key, err := seal.OpenFile(n.nodeKeyFile())
 	r.must(err)
@@ -49,7 +49,7 @@ func (r *region) holderOf(key seal.Provider) seal.Holder {
 	return h
 }
 
-func (r *region) describe(at *node) *protocol.Keyring {
+func (r *region) describe(at *simNode) *protocol.Keyring {
 	r.Helper()
 	r.awaitService(at)
 	k, err := at.custody().Describe(r.Context())
@@ -72,14 +72,14 @@ func (r *region) checkNames(what string, holders []protocol.KeyHolder, want ...s
 	}
 }
 
-func (r *region) startRotation(at *node) {
+func (r *region) startRotation(at *simNode) {
 	r.Helper()
 	_, err := at.custody().Rotate(r.Context(), false, false)
 	r.must(err)
 }
 
 // step returns the current step of the keyring's rotation, or "" if none is running.
-func (n *node) step() protocol.RotationStep {
+func (n *simNode) step() protocol.RotationStep {
 	if k := n.status().Keyring; k != nil && k.Rotation != nil {
 		return k.Rotation.Step
 	}
@@ -87,7 +87,7 @@ func (n *node) step() protocol.RotationStep {
 }
 
 // awaitRotation waits until no rotation of the keyring is running, and checks that only one KEK is left.
-func (r *region) awaitRotation(at *node) {
+func (r *region) awaitRotation(at *simNode) {
 	r.Helper()
 	r.await("the rotation ends", func() bool { return at.serves() && at.step() == "" })
 	k := r.describe(at)
@@ -96,27 +96,27 @@ func (r *region) awaitRotation(at *node) {
 	}
 }
 
-func (r *region) rotate(at *node) {
+func (r *region) rotate(at *simNode) {
 	r.Helper()
 	r.startRotation(at)
 	r.awaitRotation(at)
 }
 
-func (r *region) tryAdd(at *node, name string, key, by seal.Provider) error {
+func (r *region) tryAdd(at *simNode, name string, key, by seal.Provider) error {
 	request, err := custody.NewAddRequest(regionName, name, protocol.HolderRecovery, r.holderOf(key), r.holderOf(by))
 	r.must(err)
 	_, err = at.custody().Add(r.Context(), request, false)
 	return err
 }
 
-func (r *region) addRecoveryKey(at *node, name string, by seal.Provider) *seal.Key {
+func (r *region) addRecoveryKey(at *simNode, name string, by seal.Provider) *seal.Key {
 	r.Helper()
 	key := r.newKey()
 	r.must(r.tryAdd(at, name, key, by))
 	return key
 }
 
-func (r *region) tryRemove(at *node, key, kept seal.Provider) error {
+func (r *region) tryRemove(at *simNode, key, kept seal.Provider) error {
 	request, err := custody.NewRemoveRequest(regionName, r.holderOf(key).KeyID, r.holderOf(kept))
 	r.must(err)
 	_, err = at.custody().Remove(r.Context(), request, false)
@@ -125,7 +125,7 @@ func (r *region) tryRemove(at *node, key, kept seal.Provider) error {
 
 // replaceRootKey adds a recovery key, removes the root key, and waits for the keyring rotation that follows. After
 // that, the keyring can be decrypted only with the returned recovery key, or with one of the nodes' own keys.
-func (r *region) replaceRootKey(at *node) *seal.Key {
+func (r *region) replaceRootKey(at *simNode) *seal.Key {
 	r.Helper()
 	recovery := r.addRecoveryKey(at, "recovery", r.seal)
 	r.await("the root key can be removed", func() bool { return r.tryRemove(at, r.seal, recovery) == nil })
@@ -133,7 +133,7 @@ func (r *region) replaceRootKey(at *node) *seal.Key {
 	return recovery
 }
 
-func (r *region) backupFile(n *node) []byte {
+func (r *region) backupFile(n *simNode) []byte {
 	r.Helper()
 	stream, err := n.backups().Open(r.Context(), false)
 	r.must(err)
@@ -160,7 +160,7 @@ func (r *region) mustOpen(file []byte, key seal.Provider, list *backup.Revocatio
 	return b
 }
 
-func (r *region) newestBackup(at *node) []byte {
+func (r *region) newestBackup(at *simNode) []byte {
 	r.Helper()
 	statuses, err := at.open.Load().Members(r.Context())
 	r.must(err)
@@ -193,7 +193,7 @@ func material(ctx context.Context, n *node.Node, id crypto.KeyID) (plaintext cry
 }
 
 // createKeys creates keys concurrently, and returns a function that checks that a node still has their material.
-func (r *region) createKeys(at *node, count int) (check func(*node)) {
+func (r *region) createKeys(at *simNode, count int) (check func(*simNode)) {
 	r.Helper()
 	ids := make([]crypto.KeyID, count)
 	materials := make([]crypto.Secret, count)
@@ -210,7 +210,7 @@ func (r *region) createKeys(at *node, count int) (check func(*node)) {
 	wg.Wait()
 	r.must(errors.Join(errs...))
 	r.keys = append(r.keys, ids...)
-	return func(n *node) {
+	return func(n *simNode) {
 		r.Helper()
 		r.awaitService(n)
 		for i, id := range ids {
@@ -222,7 +222,7 @@ func (r *region) createKeys(at *node, count int) (check func(*node)) {
 }
 
 // load creates and uses keys through a node until stop is called. Any error fails the test.
-func (r *region) load(n *node) (stop func()) {
+func (r *region) load(n *simNode) (stop func()) {
 	open := n.open.Load()
 	var stopped atomic.Bool
 	var wg sync.WaitGroup

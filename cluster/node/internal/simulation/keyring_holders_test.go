@@ -69,7 +69,7 @@ func TestRemovedNodesKeyDecryptsNoLaterSecretOrBackup(t *testing.T) {
 
 // joinWithNodeKey joins a host to a region that has no shared root key. The host generates its own key for unwrapping
 // the keyring (its node key), and registers it in the join request.
-func (r *region) joinWithNodeKey(n *node, token join.Token) {
+func (r *region) joinWithNodeKey(n *simNode, token join.Token) {
 	r.Helper()
 	key := r.newKey()
 	response, err := r.requestJoin(n, token, func(request *join.Request) { request.NodeKey = new(r.holderOf(key)) })
@@ -159,7 +159,7 @@ func TestRulesForHolders(t *testing.T) {
 
 // forgeKeyring returns a command that replaces the keyring with a forged one. It uses only what an attacker could know:
 // the public halves of the keys under which the real keyring is wrapped.
-func (r *region) forgeKeyring(n *node) *storepb.SetKeyring {
+func (r *region) forgeKeyring(n *simNode) *storepb.SetKeyring {
 	r.Helper()
 	var region store.Region
 	r.view(n, func(v *store.View) { region, _ = v.Region() })

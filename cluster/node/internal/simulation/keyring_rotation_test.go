@@ -406,7 +406,7 @@ func TestSealedLeaderHandsOver(t *testing.T) {
 			time.Sleep(severalElections)
 			r.kill(leader)
 			former := leader
-			others := slices.DeleteFunc(slices.Clone(r.nodes), func(n *node) bool { return n == former })
+			others := slices.DeleteFunc(slices.Clone(r.nodes), func(n *simNode) bool { return n == former })
 			leader, _ = r.leader(others...)
 			r.start(former)
 		}

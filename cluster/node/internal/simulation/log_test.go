@@ -28,7 +28,7 @@ func (r *region) shortenLogs() {
 }
 
 // writeSome makes enough writes to trigger a snapshot under the settings of shortenLogs, and waits for that snapshot.
-func (r *region) writeSome(n *node) {
+func (r *region) writeSome(n *simNode) {
 	r.Helper()
 	for range 8 {
 		r.write(n)
@@ -37,7 +37,7 @@ func (r *region) writeSome(n *node) {
 }
 
 // loseState kills a node, and deletes its state and its snapshots.
-func (r *region) loseState(n *node) {
+func (r *region) loseState(n *simNode) {
 	r.kill(n)
 	r.must(errors.Join(os.Remove(filepath.Join(n.dir, "state.db")), os.RemoveAll(filepath.Join(n.dir, "snapshots"))))
 }
@@ -114,7 +114,7 @@ func TestDeposedLeadersSnapshotDelaysNoElection(t *testing.T) {
 }
 
 // lostLeader returns a stopped node whose log has uncommitted entries far beyond the others' snapshots.
-func (r *region) lostLeader() *node {
+func (r *region) lostLeader() *simNode {
 	r.shortenLogs()
 	lost, second, third := r.leaderAndFollowers()
 	r.kill(lost)

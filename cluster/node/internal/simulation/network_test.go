@@ -45,7 +45,7 @@ func (n *network) dial(ctx context.Context, w route) (net.Conn, error) {
 }
 
 // block breaks a node's outbound connections to others and prevents new ones. Its inbound connections keep working.
-func (n *network) block(from *node, to ...*node) {
+func (n *network) block(from *simNode, to ...*simNode) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, other := range to {
@@ -59,7 +59,7 @@ func (n *network) block(from *node, to ...*node) {
 }
 
 // cut blocks the connections between one node and each of the others, in both directions.
-func (n *network) cut(one *node, others ...*node) {
+func (n *network) cut(one *simNode, others ...*simNode) {
 	for _, other := range others {
 		n.block(one, other)
 		n.block(other, one)
@@ -67,7 +67,7 @@ func (n *network) cut(one *node, others ...*node) {
 }
 
 // unblock allows connections between one node and each of the others again, in both directions.
-func (n *network) unblock(one *node, others ...*node) {
+func (n *network) unblock(one *simNode, others ...*simNode) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, other := range others {

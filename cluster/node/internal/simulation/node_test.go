@@ -23,8 +23,8 @@ import (
 	"meridian/store/storetest/memdir"
 )
 
-// node is a host with a data directory.
-type node struct {
+// simNode is a host with a data directory.
+type simNode struct {
 	region           *region
 	id, address, dir string
 	key              crypto.Signer      // set for a node that "meridian init" or "meridian join" created
@@ -58,9 +58,9 @@ func (p *process) exitError() error {
 	return p.reason
 }
 
-func (n *node) voter() settings.Voter { return settings.Voter{ID: n.id, Address: n.address} }
+func (n *simNode) voter() settings.Voter { return settings.Voter{ID: n.id, Address: n.address} }
 
-func (n *node) transport() transport.Config {
+func (n *simNode) transport() transport.Config {
 	r, from := n.region, n.address
 	return transport.Config{
 		Region: regionName, NodeID: n.id, Address: from, Advertise: from,
@@ -70,7 +70,7 @@ func (n *node) transport() transport.Config {
 	}
 }
 
-func (n *node) config() node.Config {
+func (n *simNode) config() node.Config {
 	r := n.region
 	c := node.Config{
 		NodeID:    n.id,
@@ -100,7 +100,7 @@ func (n *node) config() node.Config {
 }
 
 // start starts nodes. It returns once all their goroutines are blocked, without advancing the simulated clock.
-func (r *region) start(nodes ...*node) {
+func (r *region) start(nodes ...*simNode) {
 	for _, n := range nodes {
 		ctx, cancel := context.WithCancel(r.Context())
 		p := &process{cancel: cancel, opened: make(chan struct{})}
@@ -135,7 +135,7 @@ func (p *process) detach() *node.Node {
 }
 
 // kill ends nodes as a crash does.
-func (r *region) kill(nodes ...*node) {
+func (r *region) kill(nodes ...*simNode) {
 	for _, n := range nodes {
 		if open := n.detach(); open != nil {
 			r.must(open.Abort())
@@ -144,15 +144,15 @@ func (r *region) kill(nodes ...*node) {
 }
 
 // stop shuts a node down gracefully, which leaves a snapshot.
-func (r *region) stop(n *node) { r.must(n.detach().Shutdown(r.Context())) }
+func (r *region) stop(n *simNode) { r.must(n.detach().Shutdown(r.Context())) }
 
-func (r *region) restart(nodes ...*node) {
+func (r *region) restart(nodes ...*simNode) {
 	r.kill(nodes...)
 	r.start(nodes...)
 }
 
 // save copies a node's disk as it is at this instant.
-func (r *region) save(n *node) string {
+func (r *region) save(n *simNode) string {
 	synctest.Wait()
 	saved := filepath.Join(memdir.New(r.T), n.id)
 	r.must(os.CopyFS(saved, os.DirFS(n.dir)))
@@ -160,7 +160,7 @@ func (r *region) save(n *node) string {
 }
 
 // restore kills a node, and replaces its disk with an earlier copy, which the method save has made.
-func (r *region) restore(n *node, saved string) {
+func (r *region) restore(n *simNode, saved string) {
 	r.kill(n)
 	n.dir = saved
 }
@@ -176,7 +176,7 @@ func (p *process) isAdmitted() bool { return p.open.Load() != nil }
 func (p *process) serves() bool     { return p.isAdmitted() && len(p.status().Refuses) == 0 }
 
 // awaitNotReady waits until a node reports the given reason for not serving, with advice that contains the given words.
-func (r *region) awaitNotReady(n *node, reason, words string) {
+func (r *region) awaitNotReady(n *simNode, reason, words string) {
 	r.Helper()
 	r.await(n.id+" says "+reason+": "+words, func() bool {
 		s := n.status()

@@ -21,7 +21,7 @@ import (
 
 // earlierRun returns a copy of a node's disk, and restarts the node. Its peers then remember a start that the copy
 // lacks, so they can detect a rollback to the copy.
-func (r *region) earlierRun(n *node) string {
+func (r *region) earlierRun(n *simNode) string {
 	r.kill(n)
 	saved := r.save(n)
 	r.start(n)
@@ -32,7 +32,7 @@ func (r *region) earlierRun(n *node) string {
 // forgetAWrite makes an acknowledged write that only one of three nodes keeps, and leaves all nodes stopped. It returns
 // the node that has the write ("witness"), the node that was down during the write ("away"), and the node that has lost
 // the write in a disk rollback ("old").
-func (r *region) forgetAWrite() (witness, away, old *node) {
+func (r *region) forgetAWrite() (witness, away, old *simNode) {
 	witness, away, old = r.leaderAndFollowers()
 	saved := r.earlierRun(old)
 	r.kill(away)
@@ -42,7 +42,7 @@ func (r *region) forgetAWrite() (witness, away, old *node) {
 	return witness, away, old
 }
 
-func (r *region) checkRollbackReported(n *node) {
+func (r *region) checkRollbackReported(n *simNode) {
 	r.Helper()
 	r.awaitService(n)
 	if !strings.Contains(r.log(), n.address+" this node's disk was rolled back") {
@@ -101,9 +101,9 @@ func TestWitnessRespondsAndDies(t *testing.T) {
 // it must detect that the histories have forked, and exit.
 func TestAbandonedWitnessExitsWhenItReturns(t *testing.T) {
 	t.Parallel()
-	for name, lose := range map[string]func(*region, *node){
+	for name, lose := range map[string]func(*region, *simNode){
 		"stopped": (*region).stop,
-		"cut off": func(r *region, n *node) { r.cut(n, r.nodes...) },
+		"cut off": func(r *region, n *simNode) { r.cut(n, r.nodes...) },
 	} {
 		// The two remaining nodes make this many new writes: first fewer than were lost, then more.
 		for _, later := range []int{1, 16} {
@@ -134,7 +134,7 @@ func TestAbandonedWitnessExitsWhenItReturns(t *testing.T) {
 }
 
 // awaitForkExit reconnects or restarts a node, waits until it exits with ErrForked, and then deletes its state.
-func (r *region) awaitForkExit(n *node) {
+func (r *region) awaitForkExit(n *simNode) {
 	r.unblock(n, r.nodes...)
 	if !n.isAdmitted() {
 		r.start(n)
@@ -186,7 +186,7 @@ func TestOldDiskCatchesUpUnderALeader(t *testing.T) {
 func TestRollbackWithinOneRunIsReported(t *testing.T) {
 	simulate(t, 3, func(r *region) {
 		leader, follower, _ := r.leaderAndFollowers()
-		for _, old := range []*node{follower, leader} {
+		for _, old := range []*simNode{follower, leader} {
 			saved := r.save(old)
 			r.write(leader)
 			r.advance(time.Second)
@@ -237,9 +237,9 @@ func TestAllDisksGoBack(t *testing.T) {
 // forgetATerm makes a node forget a Raft term in which it was the leader. It returns three nodes. The node "old" is
 // that former leader: it is stopped, and its disk is rolled back to before the term. The node "voter" elected it, and
 // still runs. The node "behind" also runs, but has missed the term and cannot reach the voter.
-func (r *region) forgetATerm() (voter, behind, old *node) {
+func (r *region) forgetATerm() (voter, behind, old *simNode) {
 	first, behind, second := r.leaderAndFollowers()
-	saved := map[*node]string{first: r.save(first), second: r.save(second)}
+	saved := map[*simNode]string{first: r.save(first), second: r.save(second)}
 	r.cut(behind, first, second)
 	r.cut(first, second)
 	r.advance(2 * time.Second)

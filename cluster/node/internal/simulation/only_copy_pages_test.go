@@ -18,7 +18,7 @@ import (
 )
 
 // zeroBucketPage zeroes the branch page at the root of a stopped node's bucket, or the first page below it.
-func (r *agedRegion) zeroBucketPage(n *node, bucket string, firstChild bool) {
+func (r *agedRegion) zeroBucketPage(n *simNode, bucket string, firstChild bool) {
 	const (
 		flagsAt      = 8
 		branchFlag   = 1
@@ -120,7 +120,7 @@ func TestOnlyCopyWithDamagedExpiriesRejectsWritesAndDecrypts(t *testing.T) {
 
 // recoveryAdvice runs the preliminary checks of "meridian recover" on a stopped node. It returns the error with which
 // they refuse the recovery.
-func (r *agedRegion) recoveryAdvice(n *node) error {
+func (r *agedRegion) recoveryAdvice(n *simNode) error {
 	s, err := node.OpenRecoverySource(n.config(), false)
 	r.must(err)
 	preflight, err := s.Preflight(r.Context())
@@ -155,10 +155,10 @@ func TestRecoverReadsAStateWithADamagedFreeList(t *testing.T) {
 // must advise just starting the node, which rebuilds the state. With the snapshots corrupt too, it must say that a
 // recovery cannot help.
 func TestRecoverPromisesAStartOnlyWithAStateOrASource(t *testing.T) {
-	for name, damage := range map[string]func(*agedRegion, *node){
-		"record":  func(r *agedRegion, n *node) { r.damageRecords(n, "aliases", "alias/7") },
-		"root":    func(r *agedRegion, n *node) { r.damagePage(n, rootPageAt, func(page []byte) { clear(page) }) },
-		"missing": func(r *agedRegion, n *node) { r.must(os.Remove(filepath.Join(n.dir, "state.db"))) },
+	for name, damage := range map[string]func(*agedRegion, *simNode){
+		"record":  func(r *agedRegion, n *simNode) { r.damageRecords(n, "aliases", "alias/7") },
+		"root":    func(r *agedRegion, n *simNode) { r.damagePage(n, rootPageAt, func(page []byte) { clear(page) }) },
+		"missing": func(r *agedRegion, n *simNode) { r.must(os.Remove(filepath.Join(n.dir, "state.db"))) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulateAged(t, 1, func(r *agedRegion) {

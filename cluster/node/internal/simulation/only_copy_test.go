@@ -20,7 +20,7 @@ import (
 
 // limitSpace restarts a node with a disk that has enough space for writes, but not for rebuilding the state. It returns
 // the number of free bytes, which the caller can change.
-func (r *agedRegion) limitSpace(n *node) *atomic.Uint64 {
+func (r *agedRegion) limitSpace(n *simNode) *atomic.Uint64 {
 	free := new(atomic.Uint64)
 	free.Store(12 << 20)
 	configure := n.configure
@@ -37,7 +37,7 @@ func (r *agedRegion) limitSpace(n *node) *atomic.Uint64 {
 
 // checkWaitsForSpace checks that a node with a corrupt state keeps serving, and reports a lack of space for a rebuild.
 // It returns the number of bytes that the rebuild needs.
-func (r *agedRegion) checkWaitsForSpace(n *node) uint64 {
+func (r *agedRegion) checkWaitsForSpace(n *simNode) uint64 {
 	r.Helper()
 	r.advance(4 * shortDay)
 	r.must(n.exitError())
@@ -87,20 +87,20 @@ func TestNodeWithoutSpaceStopsOnlyBesideAHealthyQuorum(t *testing.T) {
 	})
 }
 
-func (r *agedRegion) glob(n *node, pattern string) []string {
+func (r *agedRegion) glob(n *simNode, pattern string) []string {
 	paths, err := filepath.Glob(filepath.Join(n.dir, pattern))
 	r.must(err)
 	return paths
 }
 
 // stopWithoutASource stops a node and corrupts both of its snapshots, so that it cannot rebuild its state from them.
-func (r *agedRegion) stopWithoutASource(n *node) {
+func (r *agedRegion) stopWithoutASource(n *simNode) {
 	r.nextDay()
 	r.stop(n)
 	r.damageSnapshots(n)
 }
 
-func (r *agedRegion) damageSnapshots(n *node) {
+func (r *agedRegion) damageSnapshots(n *simNode) {
 	for _, path := range r.glob(n, "snapshots/*/state.bin") {
 		r.flip(path, []byte("alias/7"), 0)
 	}
@@ -114,7 +114,7 @@ const (
 
 // damagePage applies the function change to one page of a stopped node's state.db, and returns the file's new content.
 // The parameter "at" selects the page: pass rootPageAt or freelistPageAt.
-func (r *agedRegion) damagePage(n *node, at int, change func(page []byte)) []byte {
+func (r *agedRegion) damagePage(n *simNode, at int, change func(page []byte)) []byte {
 	const txIDAt = 64
 	size := os.Getpagesize()
 	path := filepath.Join(n.dir, "state.db")
@@ -182,7 +182,7 @@ func TestOnlyCopyThatPassesTheCheckIsNotCopied(t *testing.T) {
 }
 
 // checkStartFails checks that the node fails to start with ErrLogGap, twice: it has nothing to rebuild its state from.
-func (r *agedRegion) checkStartFails(n *node) {
+func (r *agedRegion) checkStartFails(n *simNode) {
 	r.Helper()
 	for range 2 {
 		c := n.config()

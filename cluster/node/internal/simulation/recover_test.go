@@ -16,7 +16,7 @@ import (
 )
 
 // tryRecover kills a node, and tries to turn its data into a new one-node region, as `meridian recover` does.
-func (r *region) tryRecover(n *node, lost ...*node) error {
+func (r *region) tryRecover(n *simNode, lost ...*simNode) error {
 	r.kill(n)
 	var ids []string
 	for _, l := range lost {
@@ -29,7 +29,7 @@ func (r *region) tryRecover(n *node, lost ...*node) error {
 	return errors.Join(s.Recover(r.Context(), ids, r.lists()), s.Close())
 }
 
-func (r *region) recover(n *node, lost ...*node) {
+func (r *region) recover(n *simNode, lost ...*simNode) {
 	r.Helper()
 	r.must(r.tryRecover(n, lost...))
 	r.continueWith(n)

@@ -49,10 +49,10 @@ type region struct {
 	seal    seal.Provider
 	ca      *transport.CA // used when the region is bootstrapped from a list of voters
 	voters  []settings.Voter
-	nodes   []*node
+	nodes   []*simNode
 	keys    []crypto.KeyID // the keys whose creation was acknowledged
 	era     int            // how often the region was restored from a backup or recovered from a loss of quorum
-	former  []*node        // the nodes that were members before such a restore or recovery
+	former  []*simNode     // the nodes that were members before such a restore or recovery
 
 	heartbeatSource *rand.Rand // picks each node's heartbeat timeout; set by mixHeartbeats
 
@@ -94,7 +94,7 @@ func (r *region) prepare(nodes int) {
 	}
 	for i := range nodes {
 		id := fmt.Sprint("n", i+1)
-		n := &node{region: r, id: id, address: id + ":1", dir: r.file(id)}
+		n := &simNode{region: r, id: id, address: id + ":1", dir: r.file(id)}
 		r.nodes, r.voters = append(r.nodes, n), append(r.voters, n.voter())
 		cert, key, err := ca.Issue(id, []string{id})
 		r.must(err)
@@ -143,7 +143,7 @@ func (r *region) await(what string, holds func() bool) {
 	}
 }
 
-func (r *region) awaitService(nodes ...*node) {
+func (r *region) awaitService(nodes ...*simNode) {
 	r.Helper()
 	for _, n := range nodes {
 		r.await(n.id+" serves", func() bool { return n.serves() || n.exitError() != nil })
@@ -154,31 +154,31 @@ func (r *region) awaitService(nodes ...*node) {
 }
 
 // leader waits until one of the given nodes leads, and returns it and the others.
-func (r *region) leader(among ...*node) (leader *node, others []*node) {
+func (r *region) leader(among ...*simNode) (leader *simNode, others []*simNode) {
 	r.Helper()
 	var i int
 	r.await("a leader", func() bool {
-		i = slices.IndexFunc(among, func(n *node) bool { return n.status().Role == "leader" })
+		i = slices.IndexFunc(among, func(n *simNode) bool { return n.status().Role == "leader" })
 		return i >= 0
 	})
 	return among[i], slices.Delete(slices.Clone(among), i, i+1)
 }
 
 // leaderAndFollowers returns the leader and the two followers of a three-node region.
-func (r *region) leaderAndFollowers() (leader, second, third *node) {
+func (r *region) leaderAndFollowers() (leader, second, third *simNode) {
 	r.Helper()
 	leader, others := r.leader(r.nodes...)
 	return leader, others[0], others[1]
 }
 
 // write creates a key through the given node. The simulation checks from then on that the key is never lost.
-func (r *region) write(n *node) {
+func (r *region) write(n *simNode) {
 	r.Helper()
 	r.awaitService(n)
 	r.await(n.id+" takes a write", func() bool { return r.tryWrite(n, awaitTimeout) == nil })
 }
 
-func (r *region) tryWrite(n *node, within time.Duration) error {
+func (r *region) tryWrite(n *simNode, within time.Duration) error {
 	ctx, cancel := context.WithTimeout(r.Context(), within)
 	defer cancel()
 	key, err := clustertest.CreateKey(ctx, n.open.Load(), regionName)
@@ -203,7 +203,7 @@ func (r *region) advance(d time.Duration) {
 }
 
 // checkNoLostWrites fails the test unless the node has every key whose creation was acknowledged.
-func (r *region) checkNoLostWrites(n *node) {
+func (r *region) checkNoLostWrites(n *simNode) {
 	r.Helper()
 	var lost error
 	r.must(n.open.Load().Read(r.Context(), func(v *store.View) error {

@@ -11,7 +11,7 @@ import (
 )
 
 // isReady returns the result of /readyz.
-func (r *region) isReady(n *node) bool {
+func (r *region) isReady(n *simNode) bool {
 	open := n.open.Load()
 	return open != nil && open.Ready(r.Context()) == nil
 }
@@ -75,7 +75,7 @@ func TestOtherNonVotersAreReady(t *testing.T) {
 		n1 := r.nodes[0]
 		// check waits until the given node is ready and is the only non-voter. The printed Raft configuration shows
 		// non-voters in parentheses.
-		check := func(n *node) {
+		check := func(n *simNode) {
 			r.await(n.id+" is ready", func() bool { return r.isReady(n) })
 			r.awaitConfiguration(n1, "n1 ("+n.id+")")
 		}

@@ -88,7 +88,7 @@ func TestAllStartAtOnce(t *testing.T) {
 func TestTwoQuickRestarts(t *testing.T) {
 	simulate(t, 3, func(r *region) {
 		leader, second, third := r.leaderAndFollowers()
-		twice := func(n *node) {
+		twice := func(n *simNode) {
 			r.restart(n)
 			r.restart(n)
 			r.write(n)

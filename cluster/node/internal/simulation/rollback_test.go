@@ -16,7 +16,7 @@ import (
 )
 
 // scheduleBackups restarts the given nodes with a backup schedule. They all write to the same backup directory.
-func (r *region) scheduleBackups(every time.Duration, nodes ...*node) {
+func (r *region) scheduleBackups(every time.Duration, nodes ...*simNode) {
 	for _, n := range nodes {
 		n.configure = func(c *node.Config) { c.Backups = backup.Schedule{Every: every, Keep: 5, To: r.file("backups")} }
 		r.restart(n)
@@ -24,14 +24,14 @@ func (r *region) scheduleBackups(every time.Duration, nodes ...*node) {
 	}
 }
 
-func (n *node) configured() node.Config {
+func (n *simNode) configured() node.Config {
 	c := n.config()
 	n.configure(&c)
 	return c
 }
 
 // disableAndList disables a key, and waits until the revocation list in the backup directory names it.
-func (r *region) disableAndList(n *node, key crypto.KeyID) {
+func (r *region) disableAndList(n *simNode, key crypto.KeyID) {
 	r.propose(n, &storepb.Command{Body: &storepb.Command_DisableKey{DisableKey: &storepb.DisableKey{KeyId: key[:]}}})
 	r.await("the list has the key", func() bool { return r.lists() != nil && r.listNames("", key) })
 }
@@ -104,7 +104,7 @@ func TestWholeRegionOnOldCopiesKeepsTheListAndSaysSo(t *testing.T) {
 		r.scheduleBackups(0, r.nodes...)
 		r.write(r.nodes[0])
 		r.kill(r.nodes...)
-		old := map[*node]string{}
+		old := map[*simNode]string{}
 		for _, n := range r.nodes {
 			old[n] = r.save(n)
 		}
@@ -121,7 +121,7 @@ func TestWholeRegionOnOldCopiesKeepsTheListAndSaysSo(t *testing.T) {
 		}
 		r.start(r.nodes...)
 		r.await("a node reports the rollback", func() bool {
-			return slices.ContainsFunc(r.nodes, func(n *node) bool { return n.status().Backups.Conflict })
+			return slices.ContainsFunc(r.nodes, func(n *simNode) bool { return n.status().Backups.Conflict })
 		})
 		if !r.listNames(".before-rollback", key) {
 			r.Error("the later list is lost")

@@ -49,7 +49,7 @@ type host struct {
 	volume int // the number of the current volume, counting from 1
 	key    crypto.Signer
 	keyPEM []byte
-	node   *node // nil until the configuration has been written
+	node   *simNode // nil until the configuration has been written
 
 	// The host's process.
 	cancel  context.CancelFunc
@@ -224,7 +224,7 @@ func (h *host) beginServing() {
 
 // createNode joins a region, or bootstraps a new one.
 func (h *host) createNode(ctx context.Context) error {
-	n := &node{region: h.region, id: h.name, address: h.address, key: h.key, process: new(process)}
+	n := &simNode{region: h.region, id: h.name, address: h.address, key: h.key, process: new(process)}
 	n.dir = h.file(fmt.Sprint(h.name, "-volume-", h.volume))
 	response, err := h.search(ctx, n)
 	if err != nil {
@@ -257,7 +257,7 @@ func (h *host) createNode(ctx context.Context) error {
 
 // commit makes the given node the host's node. It fails the test if that node bootstraps a region while any other host
 // already has a node.
-func (h *host) commit(n *node, founds bool) {
+func (h *host) commit(n *simNode, founds bool) {
 	h.locked(func() {
 		if founds {
 			h.era++
@@ -274,7 +274,7 @@ func (h *host) commit(n *node, founds bool) {
 
 // search asks the host's peers whether a region exists, and joins it if so. It returns the response to that join, or
 // nil if this host must bootstrap the region.
-func (h *host) search(ctx context.Context, n *node) (*join.Response, error) {
+func (h *host) search(ctx context.Context, n *simNode) (*join.Response, error) {
 	certificate, errCertificate := join.SelfSigned(h.key)
 	apiKey, errKey := x509.MarshalPKIXPublicKey(h.key.Public())
 	listener, errListener := h.listen("", h.address)
@@ -347,10 +347,10 @@ func (f *fleet) awaitRegion(hosts ...*host) {
 
 // partition cuts the connections between a host and others, in both directions, until heal is called.
 func (h *host) partition(others ...*host) (heal func()) {
-	var nodes []*node
+	var nodes []*simNode
 	for _, other := range others {
-		nodes = append(nodes, &node{address: other.address})
+		nodes = append(nodes, &simNode{address: other.address})
 	}
-	h.cut(&node{address: h.address}, nodes...)
-	return func() { h.unblock(&node{address: h.address}, nodes...) }
+	h.cut(&simNode{address: h.address}, nodes...)
+	return func() { h.unblock(&simNode{address: h.address}, nodes...) }
 }

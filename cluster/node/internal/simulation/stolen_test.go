@@ -31,7 +31,7 @@ type thief struct {
 	as string
 }
 
-func (r *region) steal(from *node) *thief {
+func (r *region) steal(from *simNode) *thief {
 	c := from.config()
 	c.Transport.Region = c.Region
 	c.Transport.NodeID = from.id
@@ -42,7 +42,7 @@ func (r *region) steal(from *node) *thief {
 	return &thief{r, t, from.id}
 }
 
-func (t *thief) call(n *node) *grpc.ClientConn {
+func (t *thief) call(n *simNode) *grpc.ClientConn {
 	conn, err := t.Connect(n.id, n.address)
 	t.must(err)
 	return conn
@@ -60,7 +60,7 @@ func (t *thief) forge(c *storepb.Command, ahead time.Duration) []byte {
 }
 
 // forward sends the leader a command with a timestamp a month ahead, and reports whether the command was applied.
-func (t *thief) forward(to *node, c *storepb.Command) bool {
+func (t *thief) forward(to *simNode, c *storepb.Command) bool {
 	conn, result := t.call(to), new(storepb.Result)
 	defer conn.Close()
 	request := &clusterpb.ProposeRequest{HoldMs: 8000, Commands: [][]byte{t.forge(c, 30*day)}}
@@ -70,7 +70,7 @@ func (t *thief) forward(to *node, c *storepb.Command) bool {
 
 // lead impersonates the leader of the next term, and asks a node to append and commit a command with a future
 // timestamp.
-func (t *thief) lead(net *raft.NetworkTransport, n *node, c *storepb.Command, ahead time.Duration) error {
+func (t *thief) lead(net *raft.NetworkTransport, n *simNode, c *storepb.Command, ahead time.Duration) error {
 	var index, term uint64
 	t.view(n, func(v *store.View) { index, term = v.Index(), v.Term() })
 	return net.AppendEntries(raft.ServerID(n.id), raft.ServerAddress(n.address), &raft.AppendEntriesRequest{
@@ -80,18 +80,18 @@ func (t *thief) lead(net *raft.NetworkTransport, n *node, c *storepb.Command, ah
 	}, new(raft.AppendEntriesResponse))
 }
 
-func (r *region) view(n *node, look func(*store.View)) {
+func (r *region) view(n *simNode, look func(*store.View)) {
 	r.Helper()
 	r.must(n.open.Load().Read(r.Context(), func(v *store.View) error { look(v); return nil }))
 }
 
 // stampAhead returns how far the timestamp of the last applied command is ahead of the clock.
-func (r *region) stampAhead(n *node) (d time.Duration) {
+func (r *region) stampAhead(n *simNode) (d time.Duration) {
 	r.view(n, func(v *store.View) { d = time.Until(v.LastTimestamp()) })
 	return d
 }
 
-func (r *region) deleted(n *node) (count int) {
+func (r *region) deleted(n *simNode) (count int) {
 	r.view(n, func(v *store.View) {
 		keys, err := v.DeletedKeys(crypto.KeyID{}, 9)
 		r.must(err)

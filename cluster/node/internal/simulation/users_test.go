@@ -14,7 +14,7 @@ import (
 )
 
 // setUser creates or replaces the user ann, with access keys whose secrets are their ids.
-func (r *region) setUser(n *node, accessKeys ...string) {
+func (r *region) setUser(n *simNode, accessKeys ...string) {
 	r.Helper()
 	c := &storepb.SetUser{Name: "ann", User: &storepb.User{Id: "1", Name: "ann"}, Limit: 1}
 	for _, id := range accessKeys {
@@ -32,7 +32,7 @@ func (r *region) setUser(n *node, accessKeys ...string) {
 
 // accessKeyWorks reports whether an access key exists and its secret unwraps correctly. If the key exists, it also
 // proposes a write that is authorized by that key, which must succeed.
-func (r *region) accessKeyWorks(n *node, accessKey string) bool {
+func (r *region) accessKeyWorks(n *simNode, accessKey string) bool {
 	r.Helper()
 	var u *storepb.User
 	write := clustertest.Describe(r.keys[0], accessKey)

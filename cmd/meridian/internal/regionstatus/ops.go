@@ -54,8 +54,8 @@ func fetchOpsStatuses(ctx context.Context, urls []string) (statuses []*cli.OpsSt
 
 // fetchPeerStatuses queries the other members on their cluster ports, using the certificate of this host's node, which
 // is down. It returns one status for each member that responded, and one message for each that did not.
-func fetchPeerStatuses(ctx context.Context, n *config.Config) (statuses []*cli.OpsStatus, failed []string) {
-	members, err := node.QueryMemberStatuses(ctx, nodeconfig.From(n))
+func fetchPeerStatuses(ctx context.Context, cfg *config.Config) (statuses []*cli.OpsStatus, failed []string) {
+	members, err := node.QueryMemberStatuses(ctx, nodeconfig.From(cfg))
 	if err != nil {
 		return nil, []string{"cannot query the other members from this host: " + err.Error()}
 	}
@@ -63,7 +63,7 @@ func fetchPeerStatuses(ctx context.Context, n *config.Config) (statuses []*cli.O
 		switch {
 		case m.Status != nil:
 			statuses = append(statuses, &cli.OpsStatus{Status: m.Status, Members: members})
-		case m.ID != n.Node.ID:
+		case m.ID != cfg.Node.ID:
 			failed = append(failed, m.ID+" is not responding ("+rootCause(m.Error)+")")
 		}
 	}

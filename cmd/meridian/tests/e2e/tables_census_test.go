@@ -20,7 +20,7 @@ import (
 func TestTableCensusSearchesValuesOfAnySize(t *testing.T) {
 	eachDatabase(t, func(t *testing.T, s *databaseServer) {
 		envelope := func(name string) []byte {
-			content, err := os.ReadFile("../../internal/migrate/embedded/testdata/envelopes/" + name)
+			content, err := os.ReadFile("../../../../cluster/migrate/embedded/testdata/envelopes/" + name)
 			s.must(err)
 			return content
 		}

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"meridian/cluster/node"
+	clusternode "meridian/cluster/node"
 	"meridian/cluster/protocol"
 )
 
@@ -67,7 +67,7 @@ func (r *run) loseOthers(n *node) (recovery command, all []testKey) {
 func (r *run) mustRecover(recovery command) {
 	r.Helper()
 	r.mustSucceed(recovery)
-	r.must(checkEqual("former log and state", len(r.glob(recovery.dir, node.FormerPrefix+"*", "*.db")), 2))
+	r.must(checkEqual("former log and state", len(r.glob(recovery.dir, clusternode.FormerPrefix+"*", "*.db")), 2))
 }
 
 // killRecover kills "meridian recover" at each step. Running it again must complete the recovery.

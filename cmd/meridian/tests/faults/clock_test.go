@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/node"
+	clusternode "meridian/cluster/node"
 	"meridian/cluster/node/clustertest"
 	"meridian/crypto"
 	"meridian/store"
@@ -38,7 +38,7 @@ func TestClockSteps(t *testing.T) {
 	t.Logf("seed %d", *seed)
 	began := time.Now()
 	nodes := [3]clocks{{began: began}, {began: began}, {began: began}}
-	region := clustertest.New(t, clustertest.Options{Region: regionID, Configure: func(i int, c *node.Config) {
+	region := clustertest.New(t, clustertest.Options{Region: regionID, Configure: func(i int, c *clusternode.Config) {
 		c.Now, c.BootTime = nodes[i].now, nodes[i].bootTime
 	}})
 	h := newHistory()

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/node"
+	clusternode "meridian/cluster/node"
 	"meridian/cluster/node/clustertest"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/devregion"
@@ -30,7 +30,7 @@ const day = 24 * time.Hour
 type past struct {
 	t      *testing.T
 	region *devregion.Region
-	nodes  []*node.Node
+	nodes  []*clusternode.Node
 	behind atomic.Int64
 	stop   func()
 }
@@ -42,7 +42,7 @@ func loadConfig(t testing.TB, n *node) *config.Config {
 }
 
 func startInThePast(t *testing.T, region *devregion.Region, behind time.Duration, backups string) *past {
-	p := &past{t: t, region: region, nodes: make([]*node.Node, len(region.Nodes))}
+	p := &past{t: t, region: region, nodes: make([]*clusternode.Node, len(region.Nodes))}
 	p.behind.Store(int64(behind))
 	p.stop = sync.OnceFunc(func() {
 		must(t, p.onEachNode(func(i int) error {
@@ -53,7 +53,7 @@ func startInThePast(t *testing.T, region *devregion.Region, behind time.Duration
 		}))
 	})
 	t.Cleanup(p.stop)
-	var configs []node.Config
+	var configs []clusternode.Config
 	for _, n := range region.Nodes {
 		settings := loadConfig(t, n)
 		c := nodeconfig.From(settings)
@@ -69,7 +69,7 @@ func startInThePast(t *testing.T, region *devregion.Region, behind time.Duration
 		configs = append(configs, c)
 	}
 	must(t, p.onEachNode(func(i int) (err error) {
-		p.nodes[i], err = node.Open(t.Context(), configs[i])
+		p.nodes[i], err = clusternode.Open(t.Context(), configs[i])
 		return err
 	}))
 	for _, n := range p.nodes {

@@ -21,7 +21,7 @@ const commands = "cmd/meridian/internal/command/"
 var codeDirs = []string{"cmd", "cluster", "store", "crypto", "deploy"}
 
 // server lists the packages that only a server needs, and a client does not.
-var server = []string{"cluster", "cluster/api", "cluster/api/actions/...", "store", "github.com/hashicorp/...", "go.etcd.io/..."}
+var server = []string{"cluster/node", "cluster/api", "cluster/api/actions/...", "store", "github.com/hashicorp/...", "go.etcd.io/..."}
 
 // clients lists the packages that only call the API.
 var clients = []string{
@@ -49,7 +49,7 @@ var importRules = []struct {
 		[]string{"crypto/..."},
 		[]string{"cmd/...", "cluster/...", "store", "net/...", "go.etcd.io/...", "google.golang.org/..."},
 	},
-	{"a node knows nothing of its API server", []string{"cluster"}, []string{"cluster/api", "cluster/api/internal/wire", "net/http"}},
+	{"a node knows nothing of its API server", []string{"cluster/node"}, []string{"cluster/api", "cluster/api/internal/wire", "net/http"}},
 	{
 		"the protocol has no dependencies",
 		[]string{"cluster/protocol"},

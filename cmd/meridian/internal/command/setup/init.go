@@ -179,15 +179,15 @@ func (b *bootstrapper) resolveRecoveryKey() (err error) {
 // repeat checks that the host's node is the one that this command would have created. If the flags differ from those of
 // the earlier init, it applies them, provided that the node is the only member.
 func (b *bootstrapper) repeat(sameFlags bool) error {
-	n := b.node
-	if !b.configStartsWith(configHeaderPrefix+"init") || !b.allowsRegion(n.Region) || b.nodeName() != n.Node.ID {
+	existing := b.node
+	if !b.configStartsWith(configHeaderPrefix+"init") || !b.allowsRegion(existing.Region) || b.nodeName() != existing.Node.ID {
 		return fmt.Errorf("%s already contains node %s of region %s: start it with `%s`, or choose another directory "+
-			"with --dir to create a new region", b.dir, n.Node.ID, n.Region.ID, b.startCommand())
+			"with --dir to create a new region", b.dir, existing.Node.ID, existing.Region.ID, b.startCommand())
 	}
-	if err := cmp.Or(node.RequireLog(n.Node.Data), b.checkSameRootKey(), b.checkSameRecoveryKey()); err != nil {
+	if err := cmp.Or(node.RequireLog(existing.Node.Data), b.checkSameRootKey(), b.checkSameRecoveryKey()); err != nil {
 		return err
 	}
-	b.neverStarted = node.CheckUnused(n.Node.Data) == nil
+	b.neverStarted = node.CheckUnused(existing.Node.Data) == nil
 	l, changed, err := b.reconfigured()
 	if sameFlags { // the operator may have edited the file since, and only the files in place are not part of sameFlags
 		changed = slices.DeleteFunc(changed, func(path string) bool {
@@ -199,18 +199,18 @@ func (b *bootstrapper) repeat(sameFlags bool) error {
 	case slices.Contains(changed, "backups.to"):
 		err = b.checkNoBackups(&l.Config)
 	case b.neverStarted:
-		err = b.checkNoBackups(n)
+		err = b.checkNoBackups(existing)
 	}
 	if err != nil || len(changed) == 0 {
 		return err
 	}
-	members, err := node.KnownMembers(n.Node.Data)
+	members, err := node.KnownMembers(existing.Node.Data)
 	if err != nil {
 		return err
 	}
 	if len(members) > 1 {
 		return fmt.Errorf("region %s has %d members, so init does not change %s any more: edit %s, then start the node "+
-			"with `%s`", n.Region.ID, len(members), strings.Join(changed, " and "), b.configFile, b.startCommand())
+			"with `%s`", existing.Region.ID, len(members), strings.Join(changed, " and "), b.configFile, b.startCommand())
 	}
 	if err := b.checkStartable(&l.Config); err != nil {
 		return err

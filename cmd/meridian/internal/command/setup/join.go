@@ -207,10 +207,10 @@ func (j *joiner) installNode(ctx context.Context, req *joinRequest, response *jo
 	if err != nil {
 		return err
 	}
-	n := l.Config.Listen.Cluster.TLS
+	nodeTLS := l.Config.Listen.Cluster.TLS
 	api := l.Config.Listen.API.TLS
-	all[n.Key] = req.node.keyPEM
-	all[n.Cert] = req.node.chainPEM
+	all[nodeTLS.Key] = req.node.keyPEM
+	all[nodeTLS.Cert] = req.node.chainPEM
 	all[api.Key] = req.api.keyPEM
 	all[api.Cert] = req.api.chainPEM
 	all[api.CA] = req.apiCA

@@ -258,12 +258,12 @@ func (r *restorer) configure(b *backup.Checked, values []string) (*nodeConfig, e
 func (r *restorer) plan(
 	ctx context.Context, cfg *config.Config, clusterConfig node.Config, b *backup.Checked, all install.Files,
 ) (*node.Restore, error) {
-	n, errNode := all.AddNewKey(cfg.Listen.Cluster.TLS.Key)
+	nodeKey, errNode := all.AddNewKey(cfg.Listen.Cluster.TLS.Key)
 	api, errAPI := r.apiKey(cfg.Listen.API.TLS, all)
 	if err := cmp.Or(errNode, errAPI); err != nil {
 		return nil, err
 	}
-	plan, err := node.PlanRestore(ctx, clusterConfig, b, n, api)
+	plan, err := node.PlanRestore(ctx, clusterConfig, b, nodeKey, api)
 	if err != nil {
 		return nil, err
 	}
