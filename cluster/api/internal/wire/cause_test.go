@@ -7,6 +7,7 @@ import (
 	"go/types"
 	"io/fs"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -19,6 +20,9 @@ import (
 var recordedArguments = map[string][]int{
 	"Missing": {0}, "Invalid": {0, 1}, "InvalidQuoting": {0, 2}, "InvalidName": {1}, "WithCause": {0, 1},
 }
+
+// isProtocolConstant matches the names of parameters and the limits in package protocol.
+var isProtocolConstant = regexp.MustCompile(`^protocol\.(Param|Max)\w+$`)
 
 // reviewedOperands lists, by file, the variables that may appear in the Cause of an error, because they never hold text
 // from a request. Before you add one, trace where its value comes from. If the value can come from the request, build
@@ -46,10 +50,10 @@ var reviewedOperands = map[string][]string{
 	"actions/param_check.go":              {"reason", "spec.InvalidReason", "spec.Name"},
 	"actions/params.go":                   {"name"},
 	"actions/ram/handlers.go":             {"name"},
-	"actions/ram/issuer.go":               {"source", "trust.ErrNewerCharacter.Error()", "trust.MaxAudiences"},
-	"actions/ram/lock_out.go":             {"param", "peopleParam.Name", "trust.ErrNewerCharacter.Error()", "trust.MaxPeoplePerCall"},
+	"actions/ram/issuer.go":               {"source", "workload.ErrNewerCharacter.Error()", "workload.MaxAudiences"},
+	"actions/ram/lock_out.go":             {"param", "peopleParam.Name", "workload.ErrNewerCharacter.Error()", "workload.MaxPeoplePerCall"},
 	"actions/ram/policy_check.go":         {"name"},
-	"actions/ram/trust.go":                {"claimsParam.Name", "trust.ErrNewerCharacter.Error()"},
+	"actions/ram/trust.go":                {"claimsParam.Name", "workload.ErrNewerCharacter.Error()"},
 	"actions/replicas/pair.go":            {"defaultKeyParam.Name", "keepKeysParam.Name", "regionParam.Name"},
 	"internal/aws/arn.go":                 {"name"},
 	"internal/aws/crypto.go":              {"keyField"},
@@ -80,7 +84,7 @@ func TestCausesHoldNothingFromTheRequest(t *testing.T) {
 			addConstants(local, declaration)
 			for _, operand := range causeOperands(declaration) {
 				name := operand[strings.LastIndexByte(operand, '.')+1:]
-				if !local[operand] && !shared[name] {
+				if !local[operand] && !shared[name] && !isProtocolConstant.MatchString(operand) {
 					variables = append(variables, operand)
 				}
 			}
