@@ -43,10 +43,8 @@ const (
 
 func (w *pairWorld) violate(v violation, format string, args ...any) {
 	w.t.Helper()
-	w.t.Fatalf("%s: %s: %s", anyViolation, v, fmt.Sprintf(format, args...))
+	w.t.Fatalf("an invariant is broken: %s: %s", v, fmt.Sprintf(format, args...))
 }
-
-const anyViolation = "an invariant is broken"
 
 type simKey struct {
 	id         string
