@@ -41,19 +41,17 @@
 // backups. The other parts of a node are packages that do not import this one, and wiring.go connects most of them.
 // These are directly below this directory:
 //
-//   - raftlog, disk: Raft's durable storage, and monitoring of the disk
-//   - transport, members: connections between nodes, the list of peers, and admission at start-up
-//   - roster, authority: the rules for the desired membership, and the region's CAs
-//   - keys, custody: unsealing, key material, key holders and the rotation of the keyring
-//   - backup: the files from which a region is restored
+//   - raftlog: Raft's durable storage
+//   - jobs: the leader's periodic work, such as rotating and destroying keys
+//   - settings, nodeerr, metrics: timing and limits, shared errors, and the registry of metrics
 //
 // These are below internal/:
 //
-//   - lifecycle, nodeerr, logging, metrics: run state, shared errors, logs and metrics
+//   - lifecycle, logging: run state and logs
+//   - admission: the list of peers, and admission at start-up
 //   - datadir, snapshot: opening, checking and repairing the data directory
 //   - raftnode, raftnet, quorum, clockguard: Raft, its network transport, proof of leadership and timestamps
 //   - lease: the leases under which a node serves reads
-//   - jobs: the leader's periodic work, such as rotating and destroying keys
 //   - stall: stepping down when the leader's disk or network path keeps writes from committing
 //   - peers, statecheck: calls to the other nodes
 //   - formation, membership, certs: creating a region, changing its members and renewing their certificates

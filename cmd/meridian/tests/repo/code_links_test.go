@@ -10,6 +10,7 @@ import (
 	"os"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -87,19 +88,15 @@ func TestMissingFunctionsAreFound(t *testing.T) {
 	}
 }
 
-// packageRow matches a row of the architecture page's table of packages, and captures its directory and its packages.
-var packageRow = regexp.MustCompile("(?m)^\\| `([\\w/]+)` \\| (`.*`) \\|")
+// layerRow matches a row of the architecture page's table of layers, and captures its directory.
+var layerRow = regexp.MustCompile("(?m)^\\| `((?:cmd|cluster|store|crypto)[\\w/]*)` \\|")
 
-func TestArchitecturePageNamesExistingPackages(t *testing.T) {
-	rows := packageRow.FindAllStringSubmatch(readFile(t, "docs/design/architecture.md"), -1)
-	if len(rows) == 0 {
-		t.Fatal("the page has no table of packages")
+func TestArchitecturePageListsTheLayers(t *testing.T) {
+	var listed []string
+	for _, row := range layerRow.FindAllStringSubmatch(readFile(t, "docs/design/architecture.md"), -1) {
+		listed = append(listed, row[1])
 	}
-	for _, row := range rows {
-		for _, span := range codeSpan.FindAllString(row[2], -1) {
-			if _, err := os.Stat(path.Join(repoRoot, row[1], strings.Trim(span, "`"))); err != nil {
-				t.Error(err)
-			}
-		}
+	if !slices.Equal(listed, layers) {
+		t.Errorf("the page lists %q, want %q", listed, layers)
 	}
 }

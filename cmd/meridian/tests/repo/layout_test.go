@@ -20,6 +20,29 @@ const commands = "cmd/meridian/internal/command/"
 // codeDirs are the only top-level directories that may hold Go files.
 var codeDirs = []string{"cmd", "cluster", "store", "crypto", "deploy"}
 
+// layers lists the directories of the product from the top. Each imports only those after it.
+var layers = []string{
+	"cmd/meridian",
+	"cluster/migrate",
+	"cluster/api",
+	"cluster/replicate",
+	"cluster/access",
+	"cluster/audit",
+	"cluster/node",
+	"cluster/backup",
+	"cluster/keys",
+	"cluster/membership",
+	"cluster/protocol",
+	"cluster/base",
+	"store",
+	"crypto",
+}
+
+// layerOf returns the index of a package's layer, or -1.
+func layerOf(pkg string) int {
+	return slices.IndexFunc(layers, func(layer string) bool { return matches([]string{layer + "/..."}, pkg) })
+}
+
 // server lists the packages that only a server needs, and a client does not.
 var server = []string{"cluster/node", "cluster/api", "cluster/api/actions/...", "store", "github.com/hashicorp/...", "go.etcd.io/..."}
 
@@ -38,22 +61,21 @@ var importRules = []struct {
 	packages  []string
 	forbidden []string
 }{
-	{"imports run from cmd to cluster to store to crypto", []string{"cluster/..."}, []string{"cmd/..."}},
 	{
 		"the store knows nothing of replication or the network",
 		[]string{"store/..."},
-		[]string{"cmd/...", "cluster/...", "net", "net/http", "github.com/hashicorp/...", "google.golang.org/grpc/..."},
+		[]string{"net", "net/http", "github.com/hashicorp/...", "google.golang.org/grpc/..."},
 	},
 	{
 		"cryptography knows nothing of storage or the network",
 		[]string{"crypto/..."},
-		[]string{"cmd/...", "cluster/...", "store", "net/...", "go.etcd.io/...", "google.golang.org/..."},
+		[]string{"net/...", "go.etcd.io/...", "google.golang.org/..."},
 	},
-	{"a node knows nothing of its API server", []string{"cluster/node"}, []string{"cluster/api", "cluster/api/internal/wire", "net/http"}},
+	{"a node knows nothing of HTTP", []string{"cluster/node"}, []string{"net/http"}},
 	{
 		"the protocol has no dependencies",
 		[]string{"cluster/protocol"},
-		[]string{"cmd/...", "cluster/...", "store/...", "crypto/..."},
+		[]string{"cluster/...", "store/...", "crypto/..."},
 	},
 	{"clients never link the server", clients, server},
 	{
@@ -141,6 +163,9 @@ func (g importGraph) violations() []string {
 		if top, _, _ := strings.Cut(pkg, "/"); !slices.Contains(codeDirs, top) {
 			found = append(found, fmt.Sprintf("%s: Go files belong in %s", pkg, strings.Join(codeDirs, ", ")))
 		}
+		if strings.HasPrefix(pkg, "cluster/") && layerOf(pkg) < 0 {
+			found = append(found, pkg+" is in none of the layers")
+		}
 		for _, rule := range importRules {
 			if !matches(rule.packages, pkg) {
 				continue
@@ -150,6 +175,9 @@ func (g importGraph) violations() []string {
 			}
 		}
 		for _, imported := range g[pkg] {
+			if layer := layerOf(imported); layer >= 0 && layer < layerOf(pkg) {
+				found = append(found, fmt.Sprintf("%s imports %s, which is above it", pkg, imported))
+			}
 			if strings.HasPrefix(pkg, commands) && strings.HasPrefix(imported, commands) {
 				found = append(found, fmt.Sprintf("%s imports %s, but commands are independent", pkg, imported))
 			}
@@ -158,8 +186,8 @@ func (g importGraph) violations() []string {
 	return found
 }
 
-// No package may break one of importRules, even through other packages, and no command's package may import another's.
-// Go files must be below codeDirs, and each package that a rule restricts must exist.
+// No package may import a layer above its own, or break one of importRules, even through other packages. No command's
+// package may import another's. Go files must be below codeDirs, and each package that a rule restricts must exist.
 func TestLayout(t *testing.T) {
 	graph, err := readImports(os.DirFS(repoRoot))
 	if err != nil {
@@ -186,14 +214,15 @@ func TestLayoutViolationsAreFound(t *testing.T) {
 		imports map[string]string // the import of each file, by the file's path
 		want    string
 	}{
-		{"inwards", map[string]string{"cluster/a.go": "meridian/store"}, ""},
-		{"outwards", map[string]string{"store/policy/a.go": "meridian/cluster/node"}, "store/policy imports cluster, but"},
+		{"downwards", map[string]string{"cluster/api/a.go": "meridian/cluster/node"}, ""},
+		{"upwards", map[string]string{"cluster/keys/custody/a.go": "meridian/cluster/node"}, "cluster/node, which is above it"},
+		{"a new directory of cluster", map[string]string{"cluster/misc/a.go": "os"}, "in none of the layers"},
 		{"a library", map[string]string{"store/a.go": "github.com/hashicorp/raft"}, "store imports github.com/hashicorp/raft"},
 		{"a test", map[string]string{"cluster/node/internal/lease/a_test.go": "os"}, ""},
 		{
 			"through another package",
-			map[string]string{"cluster/a.go": "meridian/cluster/base/disk", "cluster/base/disk/a.go": "net/http"},
-			"cluster imports cluster/base/disk imports net/http",
+			map[string]string{"cluster/node/a.go": "meridian/cluster/base/disk", "cluster/base/disk/a.go": "net/http"},
+			"cluster/node imports cluster/base/disk imports net/http",
 		},
 		{"another command", map[string]string{commands + "key/a.go": "meridian/" + commands + "user"}, "independent"},
 		{"a new top-level directory", map[string]string{"pkg/a_test.go": "os"}, "Go files belong in cmd"},
