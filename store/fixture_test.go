@@ -13,6 +13,7 @@ import (
 	"meridian/store/internal/record"
 	"meridian/store/storepb"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/testcmd"
 )
 
 // baseTimestamp is the time at which test regions start: 2026-11-24T00:00:00Z.
@@ -310,15 +311,10 @@ func setBody(c *storepb.Command, body any) {
 
 // initRegion returns the command that initializes the test region, at the first feature level.
 func initRegion() *storepb.InitRegion {
-	return &storepb.InitRegion{
-		ClusterId:    []byte("cluster id 00001"),
-		DataEpoch:    []byte("data epoch 00001"),
-		Region:       "eu-test-1",
-		Account:      "1234567890123456",
-		Keyrings:     []*storepb.WrappedKeyring{{Provider: "file", KeyId: "k1", Ciphertext: []byte("keyring")}},
-		Canary:       []byte("canary"),
-		FeatureLevel: 1,
-	}
+	initial := testcmd.InitRegion(1).GetInitRegion()
+	initial.Region = "eu-test-1"
+	initial.Account = "1234567890123456"
+	return initial
 }
 
 // id returns the id of key n. Its last byte is n.

@@ -15,6 +15,7 @@ import (
 	"meridian/store"
 	"meridian/store/seal"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -112,9 +113,9 @@ func TestForgedAndForeignBackupsAreRejected(t *testing.T) {
 		wantInvalidFile(t, err, "use build 9.9")
 	})
 	t.Run("a file that is swapped between check and load", func(t *testing.T) {
-		into := must(store.Open(store.Config{Path: filepath.Join(t.TempDir(), "state.db")}))
+		into := must.Get(store.Open(store.Config{Path: filepath.Join(t.TempDir(), "state.db")}))
 		defer into.Close()
-		checked := must(r.check(after, nil))
+		checked := must.Get(r.check(after, nil))
 		wantInvalidFile(t, checked.Load(t.Context(), bytes.NewReader(forged), into), "changed after it was checked")
 	})
 }
@@ -133,7 +134,7 @@ func TestMalformedClusterIDIsRejected(t *testing.T) {
 func TestBackupContainsNoPlaintextSecretAndNoDestroyedMaterial(t *testing.T) {
 	r := newRegion(t)
 	key := r.key(1, "r1")
-	versions := must(store.FromView(r.state, func(v *store.View) ([]*store.Version, error) { return v.Versions(key) }))
+	versions := must.Get(store.FromView(r.state, func(v *store.View) ([]*store.Version, error) { return v.Versions(key) }))
 	wrapped := versions[0].Wrapped
 	before := r.backup()
 	r.destroy(key)
@@ -143,7 +144,7 @@ func TestBackupContainsNoPlaintextSecretAndNoDestroyedMaterial(t *testing.T) {
 	if bytes.Contains(r.backup(), wrapped) {
 		t.Error("the backup contains the wrapped material of a destroyed key")
 	}
-	manifest := must(r.check(before, nil)).Manifest
+	manifest := must.Get(r.check(before, nil)).Manifest
 	if bytes.Contains(manifest.Settings, base64.StdEncoding.AppendEncode(nil, []byte(rootSecret))) {
 		t.Error("the manifest contains root's secret in plaintext")
 	}
@@ -154,7 +155,7 @@ func TestCheckNamesAKeyWhoseMaterialCannotBeUnwrapped(t *testing.T) {
 	r := newRegion(t)
 	r.key(1, "r1")
 	bad := r.key(2, "another")
-	wantInvalidFile(t, must(r.check(r.backup(), nil)).UnwrapError(), "of key "+bad.String()+" (1 in total)")
+	wantInvalidFile(t, must.Get(r.check(r.backup(), nil)).UnwrapError(), "of key "+bad.String()+" (1 in total)")
 }
 
 // The revocation list names the keys that were disabled or destroyed, so that restoring a backup does not revive them.
@@ -175,7 +176,7 @@ func TestCheckOfABackupWithARevocationList(t *testing.T) {
 	withBOMAndCRLF := append([]byte("\ufeff"), bytes.ReplaceAll(list, []byte("\n"), []byte("\r\n"))...)
 	for name, saved := range map[string][]byte{"as written": list, "as saved on Windows": withBOMAndCRLF} {
 		t.Run("a list "+name+" gives the changes since the backup", func(t *testing.T) {
-			c := must(r.check(backup, saved))
+			c := must.Get(r.check(backup, saved))
 			want := Changes{Destroyed: []crypto.KeyID{destroyed}, Disabled: []crypto.KeyID{disabled}, keyCountDelta: -1}
 			if !reflect.DeepEqual(c.Changes, want) {
 				t.Errorf("the changes are %+v; want %+v", c.Changes, want)
@@ -201,7 +202,7 @@ func TestCheckOfABackupWithARevocationList(t *testing.T) {
 		wantInvalidFile(t, err, "the data belongs to region r1, cluster")
 	})
 	t.Run("a list that is older than the backup is ignored", func(t *testing.T) {
-		c := must(r.check(newerBackup, list))
+		c := must.Get(r.check(newerBackup, list))
 		if c.Sequel.Index != 0 || c.Changes.Disabled != nil {
 			t.Errorf("the list counts up to index %d and disables %v; want 0 and no keys",
 				c.Sequel.Index, c.Changes.Disabled)
@@ -220,7 +221,7 @@ func TestDiffOfKeysVersionsAndAliases(t *testing.T) {
 	r.destroy(destroyed)
 	r.disable(disabled)
 	created := r.key(4, "r1").String()
-	read := func(file []byte) *Reader { return must(NewReader(t.Context(), bytes.NewReader(file))) }
+	read := func(file []byte) *Reader { return must.Get(NewReader(t.Context(), bytes.NewReader(file))) }
 
 	// Each row has the kind of item, its name, its value in the older backup, and its value in the newer one.
 	want := []Difference{
@@ -231,7 +232,7 @@ func TestDiffOfKeysVersionsAndAliases(t *testing.T) {
 		{"version", created + "/" + created, "", "there"},
 		{"alias", "alias/a", destroyed.String(), ""},
 	}
-	if got := must(Diff(read(before), read(r.backup()))); !slices.Equal(got, want) {
+	if got := must.Get(Diff(read(before), read(r.backup()))); !slices.Equal(got, want) {
 		t.Errorf("Diff returned %v; want %v", got, want)
 	}
 
@@ -260,10 +261,10 @@ func FuzzFiles(f *testing.F) {
 
 // Every build must read the first release's backup and revocation list. Never regenerate the files in testdata.
 func TestFirstFormatsStayReadable(t *testing.T) {
-	file := func(name string) []byte { return must(os.ReadFile(filepath.Join("testdata", name))) }
-	r := &region{TB: t, root: must(seal.OpenCopy("root.key", file("root.key")))}
-	c := must(r.check(file("first.backup"), file("first.destroyed")))
-	into := must(store.Open(store.Config{Path: filepath.Join(t.TempDir(), "state.db")}))
+	file := func(name string) []byte { return must.Get(os.ReadFile(filepath.Join("testdata", name))) }
+	r := &region{TB: t, root: must.Get(seal.OpenCopy("root.key", file("root.key")))}
+	c := must.Get(r.check(file("first.backup"), file("first.destroyed")))
+	into := must.Get(store.Open(store.Config{Path: filepath.Join(t.TempDir(), "state.db")}))
 	defer into.Close()
 	r.ok(errors.Join(
 		c.UnwrapError(),

@@ -10,6 +10,7 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -23,7 +24,7 @@ func (r *region) localKey(n byte) crypto.KeyID {
 	binding := crypto.MaterialBinding("r1", id, crypto.VersionID(id), crypto.AlgorithmXAES256GCM)
 	r.apply(&storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: &storepb.CreateKey{
 		KeyId: id[:], VersionId: id[:], Algorithm: uint32(crypto.AlgorithmXAES256GCM), Local: true,
-		Wrapped: must(r.ring.Wrap(binding, random(32))),
+		Wrapped: must.Get(r.ring.Wrap(binding, random(32))),
 	}}})
 	return id
 }
@@ -36,7 +37,7 @@ func (r *region) enable(id crypto.KeyID) {
 // store.CompactListLevel.
 func (r *region) completeListFile() []byte {
 	l := r.list()
-	l.KeyRevocations = must(store.FromView(r.state, (*store.View).KeyRevocations))
+	l.KeyRevocations = must.Get(store.FromView(r.state, (*store.View).KeyRevocations))
 	if l.Pair != nil {
 		l.Pair.KeyRegions = ""
 	}
@@ -47,7 +48,7 @@ func (r *region) completeListFile() []byte {
 
 // describeKeys returns the state and the regions of each live key.
 func (r *region) describeKeys() (lines []string) {
-	v := must(r.state.View())
+	v := must.Get(r.state.View())
 	defer v.Close()
 	keys, _, err := v.Keys(0, 1000, nil)
 	r.ok(err)
@@ -83,7 +84,7 @@ func TestListOmitsPairedKeysFromItsLevelOn(t *testing.T) {
 	expect(listFormat1, inUse, disabled)
 	r.raiseLevel(store.CompactListLevel)
 	expect(listFormat2, disabled)
-	compact := must(parseRevocationFile("list", r.listFile()))
+	compact := must.Get(parseRevocationFile("list", r.listFile()))
 	r.changePair(storepb.Pair_ENDED, 0)
 	expect(listFormat1, inUse, disabled)
 
@@ -162,7 +163,7 @@ func TestRestoreFromBeforeThePairWaitsForThePartner(t *testing.T) {
 	next, c := r.restore(backup, r.listFile())
 	next.wantKey(paired, store.Enabled, "")
 	r.wantIDs("without a primary region", c.Changes.WithoutPrimary, paired)
-	k := must(store.FromView(next.state, func(v *store.View) (*store.Key, error) { return v.Key(local) }))
+	k := must.Get(store.FromView(next.state, func(v *store.View) (*store.Key, error) { return v.Key(local) }))
 	if k.Replication != nil {
 		t.Errorf("the local key has the regions {%v}; want none", k.Replication)
 	}
@@ -188,7 +189,7 @@ func TestListOfALaterEpochSaysNothingAboutTheKeysThatItLost(t *testing.T) {
 	mistaken.link("r2")
 	mistaken.changePair(storepb.Pair_ACTIVE, 1)
 	var file bytes.Buffer
-	r.ok(must(parseRevocationFile("list", lists)).write(&file, mistaken.list(), r.ring))
+	r.ok(must.Get(parseRevocationFile("list", lists)).write(&file, mistaken.list(), r.ring))
 	_, c := r.restore(newer, file.Bytes())
 	r.wantIDs("without a primary region", c.Changes.WithoutPrimary, kept)
 }

@@ -12,6 +12,7 @@ import (
 
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // fill gives every exported field in a value, at any depth, a value other than zero.
@@ -80,7 +81,7 @@ func TestBackupKeepsEveryFieldOfItsManifest(t *testing.T) {
 	})
 	wantNoZeroField(t, want)
 	wantNoZeroField(t, want.Origin)
-	wantSame(t, "the manifest", want, must(NewReader(t.Context(), bytes.NewReader(file))).Manifest)
+	wantSame(t, "the manifest", want, must.Get(NewReader(t.Context(), bytes.NewReader(file))).Manifest)
 }
 
 // Every field of a list must survive its file, and the merging of lists for a restore.
@@ -90,11 +91,11 @@ func TestRevocationListKeepsEveryField(t *testing.T) {
 	fill(reflect.ValueOf(list).Elem())
 	var written bytes.Buffer
 	r.ok(new(RevocationFile).write(&written, list, r.ring))
-	file := must(parseRevocationFile("list", written.Bytes()))
+	file := must.Get(parseRevocationFile("list", written.Bytes()))
 	wantSame(t, "the list", list, file.lists[0])
 
 	// The same list comes once from the backup's data epoch, and once from a later one.
-	merged := must(file.RevocationsSince(list.Origin, r.ring))
+	merged := must.Get(file.RevocationsSince(list.Origin, r.ring))
 	merged.add(list, Origin{})
 	wantNoZeroField(t, merged)
 	wantSame(t, "the list of keys", list.KeyRevocations, merged.Keys())

@@ -9,13 +9,14 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // restored restores a backup, applying a revocation list, and returns the state that the given key then has. It also
 // checks that the result matches the changes that the check of the backup predicted.
 func (r *region) restored(backup, list []byte, id crypto.KeyID) string {
-	c := must(r.check(backup, list))
-	state := must(store.Open(store.Config{Path: filepath.Join(r.TempDir(), "state.db")}))
+	c := must.Get(r.check(backup, list))
+	state := must.Get(store.Open(store.Config{Path: filepath.Join(r.TempDir(), "state.db")}))
 	defer state.Close()
 	r.ok(c.Load(r.Context(), bytes.NewReader(backup), state))
 	r.ok(state.ForceNewCluster(&store.NewClusterConfig{
@@ -23,7 +24,7 @@ func (r *region) restored(backup, list []byte, id crypto.KeyID) string {
 		Withdrawals: c.Sequel.Keys(), Cancelled: c.Changes.Cancelled,
 	}))
 	r.ok(state.CheckRecords(r.Context()))
-	v := must(state.View())
+	v := must.Get(state.View())
 	defer v.Close()
 	predicted := c.Changes.At(r.now)
 	if want := predicted.KeyCountAfter(c.Keys); want != v.Totals().Keys {
@@ -32,7 +33,7 @@ func (r *region) restored(backup, list []byte, id crypto.KeyID) string {
 	if k, err := v.Key(id); err == nil {
 		return k.State.String()
 	}
-	deleted := must(v.DeletedKeys(id, 1))
+	deleted := must.Get(v.DeletedKeys(id, 1))
 	if len(deleted) == 0 {
 		return store.Destroyed
 	}
@@ -47,7 +48,7 @@ func (r *region) restored(backup, list []byte, id crypto.KeyID) string {
 	if region.FeatureLevel < store.GuardLevel {
 		r.Errorf("the feature level is %d; want at least %d", region.FeatureLevel, store.GuardLevel)
 	}
-	if recovered := must(ChangesOf(v, new(Revocations))); len(recovered.Deletions) != 1 || recovered.KeyCountAfter(0) != 0 {
+	if recovered := must.Get(ChangesOf(v, new(Revocations))); len(recovered.Deletions) != 1 || recovered.KeyCountAfter(0) != 0 {
 		r.Errorf("a recovery would report %+v; want one deletion, and no change in the number of keys", recovered)
 	}
 	return "Deleted"
@@ -72,10 +73,10 @@ func TestRestoreFollowsADeletedKeyThroughItsStates(t *testing.T) {
 			t.Errorf("from the backup after the deletion, the key is %s; want %s", got, wantFromAfter)
 		}
 	}
-	read := func(file []byte) *Reader { return must(NewReader(t.Context(), bytes.NewReader(file))) }
+	read := func(file []byte) *Reader { return must.Get(NewReader(t.Context(), bytes.NewReader(file))) }
 	wantDiff := func(backup []byte, was, is string) {
 		t.Helper()
-		got := must(Diff(read(backup), read(r.backup())))
+		got := must.Get(Diff(read(backup), read(r.backup())))
 		if want := []Difference{{"key", id.String(), was, is}}; fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Errorf("differences %v; want %v", got, want)
 		}
@@ -110,7 +111,7 @@ func TestRestoreFollowsADeletedKeyThroughItsStates(t *testing.T) {
 	// Checking a backup must also unwrap the material of deleted keys. This deleted key's material is wrapped for the
 	// wrong region, so the check must report it.
 	r.destroy(r.key(2, "another region"))
-	if must(r.check(r.backup(), nil)).UnwrapError() == nil {
+	if must.Get(r.check(r.backup(), nil)).UnwrapError() == nil {
 		t.Error("the check missed a deleted key whose material cannot be unwrapped")
 	}
 }

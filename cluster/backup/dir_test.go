@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"meridian/cluster/protocol"
+	"meridian/store/storetest/must"
 )
 
 // Pruning to two backups must keep the two that were written last. It must also leave alone a backup that the operator
@@ -31,7 +32,7 @@ func TestPruneKeepsRenamedBackupsAndThoseOfOtherEpochs(t *testing.T) {
 	r.now = r.now.AddDate(-1, 0, 0) // The clock is set back, so the newest backup has the oldest name.
 	want = append([]string{put(backupSuffix)}, want...)
 	r.ok(f.prune(r.manifest().Origin, Schedule{Keep: 2}))
-	if got := must(filepath.Glob(f.path("*"))); !slices.Equal(got, want) {
+	if got := must.Get(filepath.Glob(f.path("*"))); !slices.Equal(got, want) {
 		t.Errorf("left %v, want %v", got, want)
 	}
 }
@@ -47,7 +48,7 @@ func TestPruneRemovesEarlyBackupsFirst(t *testing.T) {
 		r.ok(os.WriteFile(files[len(files)-1], r.backup(), 0o600))
 	}
 	r.ok(f.prune(r.manifest().Origin, Schedule{Every: time.Hour, Keep: 3}))
-	if got, want := must(filepath.Glob(f.path("*"))), []string{files[0], files[1], files[4]}; !slices.Equal(got, want) {
+	if got, want := must.Get(filepath.Glob(f.path("*"))), []string{files[0], files[1], files[4]}; !slices.Equal(got, want) {
 		t.Errorf("left %v, want %v", got, want)
 	}
 }
@@ -74,8 +75,8 @@ func TestListInASharedDirectoryNeverGoesBack(t *testing.T) {
 		t.Error("the former region writes over the list of its successor")
 	}
 	// The file also keeps the revocation list from before the restore, so the operator can repeat the restore with it.
-	file := must(os.ReadFile(f.ListPath("r1")))
-	c := must(r.check(backup, file))
+	file := must.Get(os.ReadFile(f.ListPath("r1")))
+	c := must.Get(r.check(backup, file))
 	if len(c.Changes.Disabled) != 1 {
 		t.Errorf("the disabled keys are %v; want one", c.Changes.Disabled)
 	}
@@ -114,7 +115,7 @@ func TestSavedBackupReplacesOnlyAnEmptyFileOrAnOlderBackup(t *testing.T) {
 			t.Errorf("%s: got the error %v, want one that contains %q", name, err, test.wantErr)
 		}
 	}
-	first := must(CreatePartial(path))
+	first := must.Get(CreatePartial(path))
 	if _, err := CreatePartial(path); err == nil {
 		t.Error("CreatePartial succeeded while another writer has the file open")
 	}

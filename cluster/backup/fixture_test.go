@@ -18,6 +18,8 @@ import (
 	"meridian/store/seal"
 	"meridian/store/storepb"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
+	"meridian/store/storetest/testcmd"
 )
 
 const rootSecret = "the secret of the root's access key"
@@ -29,13 +31,6 @@ type region struct {
 	root  seal.Provider
 	ring  *crypto.Keyring
 	now   time.Time
-}
-
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
 }
 
 func (r *region) ok(err error) {
@@ -54,16 +49,17 @@ func random(n int) []byte {
 func newRegion(t testing.TB) *region {
 	r, dir := &region{TB: t, now: time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)}, memdir.New(t)
 	r.ok(seal.GenerateFile(filepath.Join(dir, "root.key")))
-	r.root = must(seal.OpenFile(filepath.Join(dir, "root.key")))
-	r.state = must(store.Open(store.Config{Path: filepath.Join(dir, "state.db")}))
-	cluster := random(16)
-	w, canary, err := keys.Generate(t.Context(), r.root, "r1", cluster)
-	r.ok(err)
-	r.apply(&storepb.Command{Body: &storepb.Command_InitRegion{InitRegion: &storepb.InitRegion{
-		ClusterId: cluster, DataEpoch: random(16), Region: "r1", Account: "1", Canary: canary, FeatureLevel: 1,
-		Keyrings: []*storepb.WrappedKeyring{{Provider: w.Provider, KeyId: w.KeyID, Ciphertext: w.Ciphertext}},
-	}}})
-	r.ring = must(r.manifest().OpenKeyring(t.Context(), r.root)).Keyring
+	r.root = must.Get(seal.OpenFile(filepath.Join(dir, "root.key")))
+	r.state = must.Get(store.Open(store.Config{Path: filepath.Join(dir, "state.db")}))
+	command := testcmd.InitRegion(1)
+	initial := command.GetInitRegion()
+	initial.ClusterId = random(16)
+	initial.DataEpoch = random(16)
+	w, canary, err := keys.Generate(t.Context(), r.root, "r1", initial.ClusterId)
+	initial.Keyrings = []*storepb.WrappedKeyring{{Provider: w.Provider, KeyId: w.KeyID, Ciphertext: w.Ciphertext}}
+	initial.Canary = must.Get(canary, err)
+	r.apply(command)
+	r.ring = must.Get(r.manifest().OpenKeyring(t.Context(), r.root)).Keyring
 	t.Cleanup(func() { r.ring.Close(); r.ok(r.state.Close()) })
 	return r
 }
@@ -73,7 +69,7 @@ func (r *region) apply(c *storepb.Command) {
 	r.now = r.now.Add(time.Second)
 	c.Version, c.Id, c.StampUnixMs = store.CommandVersion, random(16), r.now.UnixMilli()
 	index, _ := r.state.Applied()
-	result := must(r.state.Apply([]store.Entry{{Index: index + 1, Term: 1, Data: must(proto.Marshal(c))}}))[0]
+	result := must.Get(r.state.Apply([]store.Entry{{Index: index + 1, Term: 1, Data: must.Get(proto.Marshal(c))}}))[0]
 	if result.Code != storepb.Code_OK {
 		r.Fatalf("the command returned %+v; want OK", result)
 	}
@@ -86,7 +82,7 @@ func (r *region) key(n byte, wrappedFor string) crypto.KeyID {
 	binding := crypto.MaterialBinding(wrappedFor, id, crypto.VersionID(id), crypto.AlgorithmXAES256GCM)
 	r.apply(&storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: &storepb.CreateKey{
 		KeyId: id[:], VersionId: id[:], Algorithm: uint32(crypto.AlgorithmXAES256GCM),
-		Wrapped: must(r.ring.Wrap(binding, random(32))),
+		Wrapped: must.Get(r.ring.Wrap(binding, random(32))),
 	}}})
 	return id
 }
@@ -103,13 +99,13 @@ func (r *region) destroy(id crypto.KeyID) {
 }
 
 func (r *region) manifest() *Manifest {
-	v := must(r.state.View())
+	v := must.Get(r.state.View())
 	defer v.Close()
 	return ManifestOf(v, r.now)
 }
 
 func (r *region) backup(edits ...func(*Manifest)) []byte {
-	v, m := must(r.state.View()), r.manifest()
+	v, m := must.Get(r.state.View()), r.manifest()
 	defer v.Close()
 	r.ok(m.SetSettings(r.ring, join.Settings{RootSecret: []byte(rootSecret)}))
 	for _, edit := range edits {
@@ -121,7 +117,7 @@ func (r *region) backup(edits ...func(*Manifest)) []byte {
 }
 
 func (r *region) list() *RevocationList {
-	return must(store.FromView(r.state, func(v *store.View) (*RevocationList, error) { return NewRevocationList(v, r.now) }))
+	return must.Get(store.FromView(r.state, func(v *store.View) (*RevocationList, error) { return NewRevocationList(v, r.now) }))
 }
 
 func (r *region) listFile() []byte {

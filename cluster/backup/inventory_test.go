@@ -9,6 +9,7 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // Each case changes who has access, after a backup was taken. Diff must list that change. A restore of the backup must
@@ -61,11 +62,11 @@ func TestDiffAndRestoreNameEveryChangeOfAccess(t *testing.T) {
 			}
 			return all
 		}
-		read := func(file []byte) *Reader { return must(NewReader(t.Context(), bytes.NewReader(file))) }
-		if got := must(Diff(read(before), read(r.backup()))); !slices.Equal(kinds(got), c.diff) {
+		read := func(file []byte) *Reader { return must.Get(NewReader(t.Context(), bytes.NewReader(file))) }
+		if got := must.Get(Diff(read(before), read(r.backup()))); !slices.Equal(kinds(got), c.diff) {
 			t.Errorf("%s: Diff returned %v; want the kinds %q", name, got, c.diff)
 		}
-		checked := must(r.check(before, r.listFile()))
+		checked := must.Get(r.check(before, r.listFile()))
 		if got := checked.Sequel.Undone(checked.Inventory); !slices.Equal(kinds(got), c.restore) {
 			t.Errorf("%s: the restore would undo %v; want the kinds %q", name, got, c.restore)
 		}

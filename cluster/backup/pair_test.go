@@ -7,6 +7,7 @@ import (
 
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // newLinkedRegion returns a region that is ready to be paired with the region "r2".
@@ -50,7 +51,7 @@ func TestRestoreNamesThePartner(t *testing.T) {
 		"ended in the backup":     {ended, endedList, "", nil},
 		"ended after the backup":  {paired, endedList, "r2", []Difference{{"partner", "r2", "paired", ""}}},
 	} {
-		checked := must(r.check(c.backup, c.list))
+		checked := must.Get(r.check(c.backup, c.list))
 		if got := checked.Sequel.Partner(checked.Inventory); got != c.partner {
 			t.Errorf("%s: the partner is %q; want %q", name, got, c.partner)
 		}
@@ -64,9 +65,9 @@ func TestDiffNamesANewPartner(t *testing.T) {
 	r := newLinkedRegion(t)
 	before := r.backup()
 	r.changePair(storepb.Pair_ACTIVE, 1)
-	read := func(file []byte) *Reader { return must(NewReader(t.Context(), bytes.NewReader(file))) }
+	read := func(file []byte) *Reader { return must.Get(NewReader(t.Context(), bytes.NewReader(file))) }
 	want := []Difference{{"partner", "r2", "", "paired"}}
-	if got := must(Diff(read(before), read(r.backup()))); !slices.Equal(got, want) {
+	if got := must.Get(Diff(read(before), read(r.backup()))); !slices.Equal(got, want) {
 		t.Errorf("got %v; want %v", got, want)
 	}
 }
@@ -77,6 +78,6 @@ func TestRestoreAdvisesNoPromotionOfPairedKeys(t *testing.T) {
 	r := newLinkedRegion(t)
 	r.key(1, "r1")
 	r.changePair(storepb.Pair_ACTIVE, 1)
-	checked := must(r.check(r.backup(), r.listFile()))
+	checked := must.Get(r.check(r.backup(), r.listFile()))
 	r.wantIDs("without a primary region", checked.Changes.WithoutPrimary)
 }

@@ -15,6 +15,7 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // link stores the secret that this region shares with region r2 for replication. The secret is wrapped with the given
@@ -22,12 +23,12 @@ import (
 func (r *region) link(wrappedFor string) {
 	level := &storepb.RaiseFeatureLevel{Level: 7} // the first level with multi-region keys
 	r.apply(&storepb.Command{Body: &storepb.Command_RaiseFeatureLevel{RaiseFeatureLevel: level}})
-	if len(must(store.FromView(r.state, (*store.View).TrustedRegions))) == 0 {
+	if len(must.Get(store.FromView(r.state, (*store.View).TrustedRegions))) == 0 {
 		trust := &storepb.TrustRegion{Region: &storepb.TrustedRegion{Id: "r2", TransportKey: random(32)}, Limit: 1}
 		r.apply(&storepb.Command{Body: &storepb.Command_TrustRegion{TrustRegion: trust}})
 	}
 	link := &storepb.Link{TransportKey: make([]byte, crypto.TransportPublicBytes)}
-	link.Wrapped = must(r.ring.Wrap(store.LinkBinding("r1", wrappedFor, link), random(32)))
+	link.Wrapped = must.Get(r.ring.Wrap(store.LinkBinding("r1", wrappedFor, link), random(32)))
 	r.apply(&storepb.Command{Body: &storepb.Command_LinkRegion{LinkRegion: &storepb.LinkRegion{Id: "r2", Link: link}}})
 }
 
@@ -61,10 +62,10 @@ func (r *region) receive(id crypto.KeyID, order storepb.Order_Kind) {
 // restore restores a backup with a revocation list, which may be nil. It returns the restored region, and the result of
 // the backup's check, which predicts what the restore changes.
 func (r *region) restore(backup, list []byte) (*region, *Checked) {
-	c := must(r.check(backup, list))
+	c := must.Get(r.check(backup, list))
 	next := *r
 	next.now = r.now.Add(time.Hour)
-	next.state = must(store.Open(store.Config{Path: filepath.Join(r.TempDir(), "state.db")}))
+	next.state = must.Get(store.Open(store.Config{Path: filepath.Join(r.TempDir(), "state.db")}))
 	r.Cleanup(func() { r.ok(next.state.Close()) })
 	r.ok(c.Load(r.Context(), bytes.NewReader(backup), next.state))
 	r.ok(next.state.ForceNewCluster(&store.NewClusterConfig{
@@ -78,7 +79,7 @@ func (r *region) restore(backup, list []byte) (*region, *Checked) {
 // wantKey checks the state and the primary region of a replicated key.
 func (r *region) wantKey(id crypto.KeyID, state store.KeyState, primary string) {
 	r.Helper()
-	k := must(store.FromView(r.state, func(v *store.View) (*store.Key, error) { return v.Key(id) }))
+	k := must.Get(store.FromView(r.state, func(v *store.View) (*store.Key, error) { return v.Key(id) }))
 	if k.State != state || k.Replication == nil || k.Replication.PrimaryRegion != primary {
 		r.Errorf("key %s is %v with {%v}; want %v with the primary region %q",
 			id, k.State, k.Replication, state, primary)
@@ -123,7 +124,7 @@ func TestRestoreDeletesLinksAndLeavesPrimaryKeysWithoutAPrimaryRegion(t *testing
 	r.wantIDs("without a primary region", c.Changes.WithoutPrimary, early, late)
 	r.wantIDs("held elsewhere", c.Changes.HeldElsewhere, absent)
 	r.wantIDs("disabled", c.Changes.Disabled)
-	if link := must(store.FromView(next.state, (*store.View).TrustedRegions))[0].Link; link != nil {
+	if link := must.Get(store.FromView(next.state, (*store.View).TrustedRegions))[0].Link; link != nil {
 		t.Error("the link survived the restore")
 	}
 	if got := c.Sequel.LinkedRegions(c.Inventory); !slices.Equal(got, []string{"r2"}) {
@@ -134,7 +135,7 @@ func TestRestoreDeletesLinksAndLeavesPrimaryKeysWithoutAPrimaryRegion(t *testing
 	// "meridian recover" starts from the region's current state, and so knows of all replicas.
 	_, c = r.restore(backup, nil)
 	r.wantIDs("without a primary region and without a list", c.Changes.WithoutPrimary, early)
-	recovered := must(store.FromView(r.state, func(v *store.View) (Changes, error) {
+	recovered := must.Get(store.FromView(r.state, func(v *store.View) (Changes, error) {
 		return ChangesOf(v, new(Revocations))
 	}))
 	r.wantIDs("without a primary region after a recovery", recovered.WithoutPrimary, early, late, absent)
@@ -231,9 +232,9 @@ func TestListWithoutReplicatedKeysKeepsItsReleasedForm(t *testing.T) {
 func TestCheckUnwrapsLinkSecrets(t *testing.T) {
 	r := newRegion(t)
 	r.link("r2")
-	r.ok(must(r.check(r.backup(), nil)).UnwrapError())
+	r.ok(must.Get(r.check(r.backup(), nil)).UnwrapError())
 	r.link("another peer")
-	if err := must(r.check(r.backup(), nil)).UnwrapError(); !isInvalidFile(err, "the secret of the link with r2") {
+	if err := must.Get(r.check(r.backup(), nil)).UnwrapError(); !isInvalidFile(err, "the secret of the link with r2") {
 		t.Errorf(`got %v; want an invalid-file error with "the secret of the link with r2"`, err)
 	}
 }
@@ -247,13 +248,13 @@ func TestDiffNamesLinksAndRegionsOfKeys(t *testing.T) {
 	before := r.backup()
 	r.link("r2")
 	r.addReplica(id)
-	read := func(file []byte) *Reader { return must(NewReader(t.Context(), bytes.NewReader(file))) }
-	got := must(Diff(read(before), read(r.backup())))
+	read := func(file []byte) *Reader { return must.Get(NewReader(t.Context(), bytes.NewReader(file))) }
+	got := must.Get(Diff(read(before), read(r.backup())))
 	regions := Difference{"key regions", id.String(), "", "r1,r2; primary r1"}
 	if len(got) != 2 || got[0] != regions || got[1].Kind != "link" || got[1].Name != "r2" {
 		t.Errorf("Diff returned %v; want %v and the link with r2", got, regions)
 	}
-	c := must(r.check(before, r.listFile()))
+	c := must.Get(r.check(before, r.listFile()))
 	if undone := c.Sequel.Undone(c.Inventory); len(undone) > 0 {
 		t.Errorf("a restore claims to bring back %v", undone)
 	}
@@ -265,13 +266,13 @@ func TestReceivedVersionCountsAsMissingFromEarlierBackups(t *testing.T) {
 	r := newRegion(t)
 	r.link("r2")
 	missing := func(covers protocol.BackupCoverage) int {
-		return must(store.FromView(r.state, func(v *store.View) (int, error) {
+		return must.Get(store.FromView(r.state, func(v *store.View) (int, error) {
 			return CountMissingVersions(protocol.BackupInfo{Covers: covers}, v)
 		}))
 	}
-	before := must(store.FromView(r.state, CoverageOf))
+	before := must.Get(store.FromView(r.state, CoverageOf))
 	r.receive(crypto.KeyID{1}, storepb.Order_NONE)
-	after := must(store.FromView(r.state, CoverageOf))
+	after := must.Get(store.FromView(r.state, CoverageOf))
 	if missing(before) != 1 || missing(after) != 0 {
 		t.Errorf("the earlier backup lacks %d versions and the later one %d; want 1 and 0",
 			missing(before), missing(after))

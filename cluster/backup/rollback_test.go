@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"meridian/store/durable"
+	"meridian/store/storetest/must"
 )
 
 // rolledBackRegion is a region whose nodes' disks were rolled back to an old state. Their shared backup directory still
@@ -34,7 +35,7 @@ func newRolledBackRegion(t *testing.T) *rolledBackRegion {
 func (r *rolledBackRegion) putLaterList(key byte) []byte {
 	r.disable(r.key(key, "r1"))
 	r.ok(r.dir.PutList(r.list(), "a", r.ring))
-	return must(os.ReadFile(r.dir.ListPath("r1")))
+	return must.Get(os.ReadFile(r.dir.ListPath("r1")))
 }
 
 // start simulates the start of a node whose state was rolled back. The node tries once to write its revocation list,
@@ -70,13 +71,13 @@ func (r *rolledBackRegion) newScheduler(node string, onDetection func()) *Schedu
 // is gone.
 func (r *rolledBackRegion) wantPreserved(want ...[]byte) {
 	r.Helper()
-	if got := must(ReadRevocationFile(r.dir.ListPath("r1"))).lists[0].Index; got != r.old.Index {
+	if got := must.Get(ReadRevocationFile(r.dir.ListPath("r1"))).lists[0].Index; got != r.old.Index {
 		r.Errorf("the current list has index %d, want %d", got, r.old.Index)
 	}
 	var got [][]byte
-	for _, path := range must(filepath.Glob(r.dir.path("*" + rollbackSuffix))) {
+	for _, path := range must.Get(filepath.Glob(r.dir.path("*" + rollbackSuffix))) {
 		r.wantRollback(r.start("a", func() {}))
-		got = append(got, must(os.ReadFile(path)))
+		got = append(got, must.Get(os.ReadFile(path)))
 		r.ok(os.Remove(path))
 	}
 	if !slices.EqualFunc(got, want, bytes.Equal) {
@@ -183,7 +184,7 @@ func TestLaterListSurvivesAFullDiskUntilTheRegionHasPassedIt(t *testing.T) {
 func TestSlowNodeLeavesTheCurrentListInPlace(t *testing.T) {
 	r := newRolledBackRegion(t)
 	later := r.putLaterList(1)
-	read := must(ReadRevocationFile(r.dir.ListPath("r1")))
+	read := must.Get(ReadRevocationFile(r.dir.ListPath("r1")))
 	r.wantRollback(r.start("a", func() {}))
 	r.ok(r.dir.preserveList(read, "b"))
 	r.wantPreserved(later)

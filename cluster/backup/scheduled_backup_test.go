@@ -15,6 +15,7 @@ import (
 	"meridian/store"
 	"meridian/store/durable"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
 )
 
 // atEOF is an empty reader that calls the function when it is read.
@@ -34,8 +35,8 @@ func TestScheduledBackupIsKeptOnlyIfItReadsBackIntact(t *testing.T) {
 			r.key(1, "r1")
 			dir := t.TempDir()
 			changeFile := func() {
-				path := must(filepath.Glob(filepath.Join(dir, ".*.partial")))[0]
-				content := must(os.ReadFile(path))
+				path := must.Get(filepath.Glob(filepath.Join(dir, ".*.partial")))[0]
+				content := must.Get(os.ReadFile(path))
 				content[len(content)-1] ^= flip
 				r.ok(os.WriteFile(path, content, 0o600))
 			}
@@ -52,7 +53,7 @@ func TestScheduledBackupIsKeptOnlyIfItReadsBackIntact(t *testing.T) {
 				},
 			})
 			err := s.createBackup(t.Context(), Schedule{To: dir, Keep: 1}, "r1")
-			files := must(os.ReadDir(dir))
+			files := must.Get(os.ReadDir(dir))
 			if flip == 0 && (err != nil || len(files) != 1) {
 				t.Errorf("got %v and the files %v; want one backup", err, files)
 			}
@@ -106,7 +107,7 @@ func TestFailedStepOfAScheduledBackupDeletesNothing(t *testing.T) {
 		steps = 0
 		err := s.createBackup(t.Context(), schedule, "r1")
 		_, errOld := os.Stat(old)
-		switch partial := must(filepath.Glob(filepath.Join(schedule.To, ".*"))); {
+		switch partial := must.Get(filepath.Glob(filepath.Join(schedule.To, ".*"))); {
 		case len(partial) > 0:
 			t.Errorf("step %d failed and left %v", failing, partial)
 		case failing > stepCount && (err != nil || errOld == nil):

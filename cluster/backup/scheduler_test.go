@@ -21,6 +21,7 @@ import (
 	"meridian/store"
 	"meridian/store/durable/durabletest"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -60,7 +61,7 @@ func TestSchedulerWaitsWhileTheNodeIsNotServing(t *testing.T) {
 		if got := s.Status().Error; got != "" {
 			t.Errorf("the status has the error %q; want none", got)
 		}
-		if files := must(os.ReadDir(dir)); len(files) != 0 {
+		if files := must.Get(os.ReadDir(dir)); len(files) != 0 {
 			t.Errorf("the directory has the files %v; want none", files)
 		}
 	})
@@ -158,7 +159,7 @@ func TestStatusDescribesTheNewestBackup(t *testing.T) {
 				File:   file,
 				Index:  origin.Index,
 				Time:   start,
-				Bytes:  must(os.Stat(file)).Size(),
+				Bytes:  must.Get(os.Stat(file)).Size(),
 				Covers: protocol.BackupCoverage{Timestamp: r.now, Versions: 1},
 			},
 			UnbackedInterval: minNewMaterialInterval,
@@ -301,7 +302,7 @@ func TestBackupIsAnnouncedOnlyOnceItIsDurable(t *testing.T) {
 	durabletest.FailEachSync(t, func(t *testing.T, fault *durabletest.Fault) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newRegion(t).newServingScheduler()
-			stream := must(s.cfg.Open(t.Context()))
+			stream := must.Get(s.cfg.Open(t.Context()))
 			s.cfg.Open = func(context.Context) (*Stream, error) { return stream, nil }
 			fault.Run(func() error { return s.createBackup(t.Context(), s.currentSchedule(), "r1") })
 			if got := s.Status().Newest.File; (got == "") != (fault.Path() != "") {

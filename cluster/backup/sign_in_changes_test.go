@@ -7,6 +7,7 @@ import (
 
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 	"meridian/store/workload"
 )
 
@@ -23,7 +24,7 @@ func (r *region) issuer(name string) string {
 }
 
 func (r *region) removeIssuer(id string) {
-	issuer := must(store.FromView(r.state, func(v *store.View) (*storepb.Issuer, error) { return v.Issuer(id) }))
+	issuer := must.Get(store.FromView(r.state, func(v *store.View) (*storepb.Issuer, error) { return v.Issuer(id) }))
 	r.setIssuer(workload.Removed(issuer))
 }
 
@@ -58,7 +59,7 @@ func TestRestoreAndRecoveryReportIssuersGrantsAndLockOuts(t *testing.T) {
 	r.lockOut(company, "always", "returned", "twice", "earlier")
 	r.unlock(company, "twice", "earlier")
 	backup := r.backup()
-	state := must(r.state.Snapshot())
+	state := must.Get(r.state.Snapshot())
 	defer state.Close()
 	// The argument of wantReport consists of five lists:
 	//   - the OIDC issuers that were removed
@@ -68,8 +69,8 @@ func TestRestoreAndRecoveryReportIssuersGrantsAndLockOuts(t *testing.T) {
 	//   - the banned people of issuers that the backup lacks
 	wantReport := func(want string) {
 		t.Helper()
-		checked := must(r.check(backup, r.listFile()))
-		reports := map[string]Changes{"restore": checked.Changes, "recovery": must(ChangesOf(state, &checked.Sequel))}
+		checked := must.Get(r.check(backup, r.listFile()))
+		reports := map[string]Changes{"restore": checked.Changes, "recovery": must.Get(ChangesOf(state, &checked.Sequel))}
 		for name, c := range reports {
 			got := fmt.Sprint(c.RemovedIssuers, c.WithdrawnGrants, c.PeopleLockedOut, c.PeopleLockedOutAgain, c.PeopleOfLostIssuers)
 			if got != want {

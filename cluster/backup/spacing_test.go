@@ -7,6 +7,7 @@ import (
 	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // recordContact records the outcome of an exchange with the partner region. Unless contact.Away is set, the partner has
@@ -14,7 +15,7 @@ import (
 func (r *region) recordContact(contact *storepb.RecordPairContact) {
 	contact.Generation = 1
 	if !contact.Away {
-		position := must(store.FromView(r.state, func(v *store.View) ([]byte, error) { return v.Position(), nil }))
+		position := must.Get(store.FromView(r.state, func(v *store.View) ([]byte, error) { return v.Position(), nil }))
 		contact.Acknowledged = &storepb.PairCursor{Access: position, Keys: position}
 	}
 	r.apply(&storepb.Command{Body: &storepb.Command_RecordPairContact{RecordPairContact: contact}})
@@ -64,7 +65,7 @@ func TestOnlyConfirmedMaterialWaitsLongerForItsBackup(t *testing.T) {
 		confirm(r)
 		s := NewScheduler(Config{State: func() *store.Store { return r.state }, Now: func() time.Time { return r.now }})
 		s.SetSchedule(Schedule{Every: time.Hour, To: "backups", MaxDelay: c.maxDelay})
-		s.setNewest(protocol.BackupInfo{Bytes: 1e9, Covers: must(store.FromView(r.state, CoverageOf))})
+		s.setNewest(protocol.BackupInfo{Bytes: 1e9, Covers: must.Get(store.FromView(r.state, CoverageOf))})
 		s.countUnbacked()
 		r.key(2, "r1")
 		c.after(r)

@@ -12,6 +12,7 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 func (r *region) setUser(c *storepb.SetUser) {
@@ -21,7 +22,7 @@ func (r *region) setUser(c *storepb.SetUser) {
 func (r *region) user(name string, accessKeys ...string) {
 	u := &storepb.User{Id: fmt.Sprintf("%x", random(8)), Name: name}
 	for _, id := range accessKeys {
-		wrapped := must(r.ring.Wrap(crypto.AccessKeyBinding("r1", u.Id, id), random(40)))
+		wrapped := must.Get(r.ring.Wrap(crypto.AccessKeyBinding("r1", u.Id, id), random(40)))
 		u.AccessKeys = append(u.AccessKeys, &storepb.AccessKey{Id: id, Wrapped: wrapped})
 	}
 	r.setUser(&storepb.SetUser{Name: name, User: u, Limit: 100})
@@ -29,7 +30,7 @@ func (r *region) user(name string, accessKeys ...string) {
 
 // editUser applies edit to a user, or deletes the user if edit is nil.
 func (r *region) editUser(name string, edit func(*storepb.User)) {
-	u := must(store.FromView(r.state, func(v *store.View) (*storepb.User, error) { return v.User(name) }))
+	u := must.Get(store.FromView(r.state, func(v *store.View) (*storepb.User, error) { return v.User(name) }))
 	c := &storepb.SetUser{Name: name, Revision: u.Revision}
 	if edit != nil {
 		c.User = u
@@ -44,7 +45,7 @@ func disable(u *storepb.User) { u.Disabled = true }
 // status [{key status} ...]} ...]". A status is empty if the restore does not change it.
 func (r *region) wantUserRevocations(backup, list []byte, want string) {
 	r.Helper()
-	got := fmt.Sprint(must(r.check(backup, list)).Changes.Lockouts)
+	got := fmt.Sprint(must.Get(r.check(backup, list)).Changes.Lockouts)
 	// Drop the blanks that the empty fields for subjects and claims leave in the text.
 	got = strings.ReplaceAll(got, "  }", "}")
 	if got != want {
@@ -114,7 +115,7 @@ func TestListOfALaterEpochOnlyDisables(t *testing.T) {
 	r.user("ann", "A1", "A2", "A3")
 	backup := r.backup()
 	r.editUser("ann", func(u *storepb.User) { u.AccessKeys = u.AccessKeys[1:] })
-	own := must(parseRevocationFile("list", r.listFile()))
+	own := must.Get(parseRevocationFile("list", r.listFile()))
 	withLater := func() []byte {
 		var file bytes.Buffer
 		later := r.list()
@@ -152,12 +153,12 @@ func TestCheckUnwrapsAccessKeys(t *testing.T) {
 	r := newRegion(t)
 	r.user("ann", "A1", "A2")
 	r.user("bob", "B1")
-	if c := must(r.check(r.backup(), nil)); c.Users != 2 || c.AccessKeys != 3 || c.UnwrapError() != nil {
+	if c := must.Get(r.check(r.backup(), nil)); c.Users != 2 || c.AccessKeys != 3 || c.UnwrapError() != nil {
 		t.Errorf("got %d users, %d access keys and the error %v; want 2, 3 and no error",
 			c.Users, c.AccessKeys, c.UnwrapError())
 	}
 	r.editUser("ann", func(u *storepb.User) { u.AccessKeys[1].Wrapped = u.AccessKeys[0].Wrapped })
-	wantInvalidFile(t, must(r.check(r.backup(), nil)).UnwrapError(), ": access key A2 (1 in total)")
+	wantInvalidFile(t, must.Get(r.check(r.backup(), nil)).UnwrapError(), ": access key A2 (1 in total)")
 }
 
 func TestDiffOfUsers(t *testing.T) {
@@ -172,7 +173,7 @@ func TestDiffOfUsers(t *testing.T) {
 		Name: "ann", Limit: 1,
 		Policy: &storepb.NamedPolicy{Name: "ann", DefaultVersion: 2, Versions: []*storepb.PolicyVersion{{Number: 2}}},
 	}}})
-	read := func(file []byte) *Reader { return must(NewReader(t.Context(), bytes.NewReader(file))) }
+	read := func(file []byte) *Reader { return must.Get(NewReader(t.Context(), bytes.NewReader(file))) }
 	want := []Difference{
 		{"access key", "A1", "ann", ""},
 		{"access key", "E1", "", "eve"},
@@ -180,7 +181,7 @@ func TestDiffOfUsers(t *testing.T) {
 		{"user", "ann", "Enabled", "Disabled"},
 		{"user", "eve", "", "Enabled"},
 	}
-	if got := must(Diff(read(before), read(r.backup()))); !slices.Equal(got, want) {
+	if got := must.Get(Diff(read(before), read(r.backup()))); !slices.Equal(got, want) {
 		t.Errorf("Diff returned %v; want %v", got, want)
 	}
 }

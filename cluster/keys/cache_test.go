@@ -12,6 +12,8 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
+	"meridian/store/storetest/testcmd"
 )
 
 // cacheFixture is an empty cache, with a store that has one key with one version.
@@ -36,41 +38,27 @@ var specOf = map[crypto.Algorithm]string{
 
 func newCacheFixture(t testing.TB, algorithm crypto.Algorithm) *cacheFixture {
 	t.Helper()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	ring, err := crypto.GenerateKeyring()
-	must(err)
+	must.OK(t, err)
 	t.Cleanup(ring.Close)
 	key := crypto.NewKeyID()
 	version := crypto.NewVersionID()
 	material := crypto.NewMaterial(algorithm)
 	if algorithm.Kind() != crypto.KindCipher {
 		pair, err := crypto.GenerateKey(algorithm)
-		must(err)
+		must.OK(t, err)
 		material, err = pair.Marshal()
-		must(err)
+		must.OK(t, err)
 	}
 	wrapped, err := ring.Wrap(crypto.MaterialBinding("r1", key, version, algorithm), material)
-	must(err)
+	must.OK(t, err)
 	s, err := store.Open(store.Config{Path: filepath.Join(t.TempDir(), "state.db"), InitialMmapSize: 1 << 20})
-	must(err)
+	must.OK(t, err)
 	t.Cleanup(func() { _ = s.Close() })
 	id := func(first byte) []byte { return append([]byte{first}, make([]byte, 15)...) }
 	var entries []store.Entry
 	for i, c := range []*storepb.Command{
-		{Body: &storepb.Command_InitRegion{InitRegion: &storepb.InitRegion{
-			ClusterId:    id(1),
-			DataEpoch:    id(2),
-			Region:       "r1",
-			Account:      "1",
-			Keyrings:     []*storepb.WrappedKeyring{{Provider: "file", KeyId: "k", Ciphertext: []byte("c")}},
-			Canary:       []byte("c"),
-			FeatureLevel: store.FeatureLevel,
-		}}},
+		testcmd.InitRegion(store.FeatureLevel),
 		{Body: &storepb.Command_CreateKey{CreateKey: &storepb.CreateKey{
 			KeyId:     key[:],
 			VersionId: version[:],
@@ -85,21 +73,21 @@ func newCacheFixture(t testing.TB, algorithm crypto.Algorithm) *cacheFixture {
 		c.StampUnixMs = time.Now().UnixMilli()
 		c.Origin = &storepb.Origin{Node: "a"}
 		data, err := proto.Marshal(c)
-		must(err)
+		must.OK(t, err)
 		entries = append(entries, store.Entry{Index: uint64(i + 1), Term: 1, Data: data})
 	}
 	results, err := s.Apply(entries)
-	must(err)
+	must.OK(t, err)
 	for _, r := range results {
 		if r.Code != storepb.Code_OK {
 			t.Fatalf("a command of the fixture returned %v, want OK", r)
 		}
 	}
 	v, err := s.View()
-	must(err)
+	must.OK(t, err)
 	t.Cleanup(v.Close)
 	c, err := newCipherCache("r1")
-	must(err)
+	must.OK(t, err)
 	t.Cleanup(c.close)
 	return &cacheFixture{cache: c, ring: ring, view: v, key: key, version: version}
 }
@@ -316,7 +304,7 @@ func (r interruptedRing) Unwrap(b crypto.Binding, wrapped []byte) (crypto.Secret
 func TestKeyThatIsInvalidatedWhileItIsUnwrappedIsNotCached(t *testing.T) {
 	f := newCacheFixture(t, crypto.AlgorithmXAES256GCM)
 	ring := interruptedRing{f.ring, func() { f.cache.invalidate(f.view.Index(), f.key) }}
-	noError(f.cache.get(ring, f.view, f.key, f.version))
+	must.Get(f.cache.get(ring, f.view, f.key, f.version))
 	f.wantNotCached(t)
 }
 

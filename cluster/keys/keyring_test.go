@@ -8,34 +8,29 @@ import (
 	"meridian/store"
 	"meridian/store/seal"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // newRegionWithHolder returns a region and its root key. The region's keyring has format 2, which lists the keys that
 // can unlock it (its holders). Here the root key is the only one.
 func newRegionWithHolder(t testing.TB) (store.Region, *seal.Key) {
 	t.Helper()
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	key, err := seal.GenerateKey()
-	check(err)
-	t.Cleanup(func() { check(key.Close()) })
+	must.OK(t, err)
+	t.Cleanup(func() { must.OK(t, key.Close()) })
 	region := store.Region{Region: "r1", ClusterID: []byte("cluster id 00001")}
 	wrapped, canary, err := Generate(t.Context(), key, region.Region, region.ClusterID)
-	check(err)
+	must.OK(t, err)
 	region.Keyrings = []store.WrappedKeyring{store.WrappedKeyring(wrapped)}
 	region.Canary = canary
 	k, err := Open(t.Context(), region, key)
-	check(err)
+	must.OK(t, err)
 	defer k.Close()
 	h, err := key.Holder()
-	check(err)
+	must.OK(t, err)
 	k.Content.Holders = []*storepb.KeyHolder{{Name: "root", KeyId: h.KeyID, PublicKey: h.PublicKey, AuthKey: h.AuthKey}}
 	next, err := k.Next()
-	check(err)
+	must.OK(t, err)
 	return region.WithKeyring(next), key
 }
 

@@ -15,6 +15,7 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/seal"
+	"meridian/store/storetest/must"
 )
 
 // wantError checks that err wraps target and contains text.
@@ -38,10 +39,10 @@ func tryOpen(t *testing.T, host HostKeys, region store.Region) error {
 // node must stay sealed.
 func TestKeyringDoesNotOpenIfItsCanaryHasAnotherPlaintext(t *testing.T) {
 	region, key := newRegionWithHolder(t)
-	k := noError(Open(t.Context(), region, key))
+	k := must.Get(Open(t.Context(), region, key))
 	defer k.Close()
 	openWithCanary := func(text string) error {
-		region.Canary = noError(k.Wrap(canaryBinding(region.Region, region.ClusterID), []byte(text)))
+		region.Canary = must.Get(k.Wrap(canaryBinding(region.Region, region.ClusterID), []byte(text)))
 		return tryOpen(t, HostKeys{Seal: key}, region)
 	}
 	wantError(t, openWithCanary(canary+"."), ErrSealed, "the region's canary decrypts to an unexpected value")
@@ -55,9 +56,9 @@ func TestKeyringDoesNotOpenIfItsCanaryHasAnotherPlaintext(t *testing.T) {
 // encrypted with another key, or does not parse.
 func TestKeyringDoesNotOpenIfItsContentIsInvalid(t *testing.T) {
 	region, key := newRegionWithHolder(t)
-	k := noError(Open(t.Context(), region, key))
+	k := must.Get(Open(t.Context(), region, key))
 	defer k.Close()
-	content := []byte(noError(k.marshal()))
+	content := []byte(must.Get(k.marshal()))
 	generationKey := bytes.Repeat([]byte{1}, crypto.KeyBytes)
 	otherKey := bytes.Repeat([]byte{2}, crypto.KeyBytes)
 	for name, tc := range map[string]struct {
@@ -69,9 +70,9 @@ func TestKeyringDoesNotOpenIfItsContentIsInvalid(t *testing.T) {
 		"followed by an invalid field": {generationKey, slices.Concat(content, []byte{0xff}), seal.ErrUnwrap},
 	} {
 		aad := contentAAD(region.Region, region.ClusterID, region.Keyring)
-		region.Keyring.Ciphertext = noError(crypto.NewXAES(tc.key)).Seal(nil, tc.content, aad)
+		region.Keyring.Ciphertext = must.Get(crypto.NewXAES(tc.key)).Seal(nil, tc.content, aad)
 		aad = copyAAD(region.Region, region.ClusterID, region.Keyring)
-		region.Keyrings[0] = store.WrappedKeyring(noError(noError(key.Holder()).Wrap(generationKey, aad)))
+		region.Keyrings[0] = store.WrappedKeyring(must.Get(must.Get(key.Holder()).Wrap(generationKey, aad)))
 		if err := tryOpen(t, HostKeys{Seal: key}, region); !errors.Is(err, tc.want) {
 			t.Errorf("%s: got the error %v, want %v", name, err, tc.want)
 		}

@@ -19,35 +19,25 @@ import (
 	"meridian/store/seal"
 	"meridian/store/storepb"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
+	"meridian/store/storetest/testcmd"
 	"meridian/store/storetest/tier"
 )
 
-func noError[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
-
 // newRegionConfig creates the region r1 of account 1, and returns the configuration of a node that can unseal it.
 func newRegionConfig(t *testing.T) Config {
-	root := noError(seal.GenerateKey())
-	state := noError(store.Open(store.Config{Path: filepath.Join(memdir.New(t), "state.db"), InitialMmapSize: 1 << 20}))
+	root := must.Get(seal.GenerateKey())
+	state := must.Get(store.Open(store.Config{Path: filepath.Join(memdir.New(t), "state.db"), InitialMmapSize: 1 << 20}))
 	t.Cleanup(func() {
 		_ = root.Close()
 		_ = state.Close()
 	})
-	clusterID := []byte("cluster id 00001")
-	w, canary, err := Generate(t.Context(), root, "r1", clusterID)
-	mustApply(t, state, &storepb.Command{Body: &storepb.Command_InitRegion{InitRegion: &storepb.InitRegion{
-		ClusterId:    clusterID,
-		DataEpoch:    []byte("data epoch 00001"),
-		Region:       "r1",
-		Account:      "1",
-		Keyrings:     []*storepb.WrappedKeyring{{Provider: w.Provider, KeyId: w.KeyID, Ciphertext: w.Ciphertext}},
-		Canary:       noError(canary, err),
-		FeatureLevel: store.FeatureLevel,
-	}}})
+	command := testcmd.InitRegion(store.FeatureLevel)
+	initial := command.GetInitRegion()
+	w, canary, err := Generate(t.Context(), root, "r1", initial.ClusterId)
+	initial.Keyrings = []*storepb.WrappedKeyring{{Provider: w.Provider, KeyId: w.KeyID, Ciphertext: w.Ciphertext}}
+	initial.Canary = must.Get(canary, err)
+	mustApply(t, state, command)
 	return Config{
 		Region:     "r1",
 		Account:    "1",
@@ -66,14 +56,14 @@ func mustApply(t *testing.T, state *store.Store, c *storepb.Command) {
 	c.StampUnixMs = time.Now().UnixMilli()
 	c.Origin = &storepb.Origin{Node: "n1"}
 	last, _ := state.Applied()
-	results := noError(state.Apply([]store.Entry{{Index: last + 1, Term: 1, Data: noError(proto.Marshal(c))}}))
+	results := must.Get(state.Apply([]store.Entry{{Index: last + 1, Term: 1, Data: must.Get(proto.Marshal(c))}}))
 	if results[0].Code != storepb.Code_OK {
 		t.Fatalf("a command returned %v, want OK", results[0])
 	}
 }
 
 func newUnsealer(t *testing.T, cfg Config) *Unsealer {
-	u := noError(New(cfg))
+	u := must.Get(New(cfg))
 	t.Cleanup(u.Close)
 	return u
 }
@@ -123,13 +113,13 @@ func TestTransportKeyMustMatchItsPublicHalf(t *testing.T) {
 	cfg := newRegionConfig(t)
 	u := newUnsealer(t, cfg)
 	u.Refresh(t.Context())
-	valid := noError(u.NewTransportKey(0))
-	mismatched := noError(u.NewTransportKey(1))
+	valid := must.Get(u.NewTransportKey(0))
+	mismatched := must.Get(u.NewTransportKey(1))
 	mismatched.Public = valid.Public
 	for _, key := range []*storepb.AddTransportKey{valid, mismatched} {
 		mustApply(t, cfg.State(), &storepb.Command{Body: &storepb.Command_AddTransportKey{AddTransportKey: key}})
 	}
-	v := noError(cfg.State().View())
+	v := must.Get(cfg.State().View())
 	defer v.Close()
 	if _, err := u.TransportKey(v, 1); err != nil {
 		t.Errorf("the valid key: %v", err)
@@ -142,18 +132,18 @@ func TestTransportKeyMustMatchItsPublicHalf(t *testing.T) {
 // opens it.
 func storeNextKeyring(t *testing.T, u *Unsealer, key seal.Provider) {
 	t.Helper()
-	next := noError(u.Keyring())
+	next := must.Get(u.Keyring())
 	defer func() { next.Close() }()
-	h := noError(seal.HolderOf(key))
+	h := must.Get(seal.HolderOf(key))
 	next.Content.Holders = []*storepb.KeyHolder{{KeyId: h.KeyID, PublicKey: h.PublicKey, AuthKey: h.AuthKey}}
 	if err := errors.Join(next.AddKEK(new(storepb.StatePosition)), next.RetireKEKs()); err != nil {
 		t.Fatal(err)
 	}
-	mustApply(t, u.cfg.State(), &storepb.Command{Body: &storepb.Command_SetKeyring{SetKeyring: noError(next.Next())}})
+	mustApply(t, u.cfg.State(), &storepb.Command{Body: &storepb.Command_SetKeyring{SetKeyring: must.Get(next.Next())}})
 }
 
 func newRootKey(t *testing.T) *seal.Key {
-	key := noError(seal.GenerateKey())
+	key := must.Get(seal.GenerateKey())
 	t.Cleanup(func() {
 		if err := key.Close(); err != nil {
 			t.Error(err)
@@ -200,7 +190,7 @@ func TestSlowProviderDoesNotBringBackAnOlderKeyring(t *testing.T) {
 	storeNextKeyring(t, u, u.cfg.Seal)
 	var late *Keyring
 	err := u.follow(t.Context(), func(ctx context.Context, region store.Region) (*Keyring, error) {
-		late = noError(u.cfg.Open(ctx, region))
+		late = must.Get(u.cfg.Open(ctx, region))
 		u.Refresh(ctx)
 		storeNextKeyring(t, u, newRootKey(t))
 		u.Refresh(ctx)
@@ -232,7 +222,7 @@ func TestRetiredKEKIsKeptForTheGracePeriod(t *testing.T) {
 		u := newUnsealer(t, newRegionConfig(t))
 		u.Refresh(t.Context())
 		runUnsealer(t, u)
-		wrapped := noError(u.Wrap(crypto.Binding{}, []byte("secret")))
+		wrapped := must.Get(u.Wrap(crypto.Binding{}, []byte("secret")))
 		time.Sleep(retiredKEKGrace / 2)
 		storeNextKeyring(t, u, u.cfg.Seal)
 		u.Refresh(t.Context())
@@ -254,7 +244,7 @@ func TestNodeUnsealsAsSoonAsItsRootKeyPassesATest(t *testing.T) {
 	tier.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		cfg := newRegionConfig(t)
-		text := noError(cfg.Seal.(*seal.Key).Text())
+		text := must.Get(cfg.Seal.(*seal.Key).Text())
 		path := filepath.Join(memdir.New(t), "root.key")
 		cfg.Seal = seal.Path(path)
 		u := newUnsealer(t, cfg)
@@ -284,7 +274,7 @@ func TestNodeUnsealsAsSoonAsItsRootKeyPassesATest(t *testing.T) {
 func TestSealedNodeLogsAnErrorOnlyOnceItHasCaughtUp(t *testing.T) {
 	for _, isCatchingUp := range []bool{true, false} {
 		cfg := newRegionConfig(t)
-		otherKey := noError(seal.GenerateKey())
+		otherKey := must.Get(seal.GenerateKey())
 		defer otherKey.Close()
 		var log strings.Builder
 		cfg.HostKeys = HostKeys{Seal: otherKey}

@@ -6,6 +6,7 @@ import (
 
 	"meridian/crypto"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // wantClosed requires that a keyring has wiped its KEKs.
@@ -20,7 +21,7 @@ func wantClosed(t *testing.T, name string, ring *crypto.Keyring) {
 func TestReplacedKEKsAreWiped(t *testing.T) {
 	u := newUnsealer(t, newRegionConfig(t))
 	u.Refresh(t.Context())
-	next := noError(u.Keyring())
+	next := must.Get(u.Keyring())
 
 	before := next.Keyring
 	if err := next.AddKEK(new(storepb.StatePosition)); err != nil {

@@ -11,6 +11,7 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 func createRotatingKeys(t *testing.T, n *node.Node, count int) (keys []crypto.KeyID) {
@@ -19,7 +20,7 @@ func createRotatingKeys(t *testing.T, n *node.Node, count int) (keys []crypto.Ke
 		key, err := clustertest.CreateKeyWith(ctx, n, regionName, &storepb.CreateKey{
 			Algorithm: uint32(crypto.AlgorithmXAES256GCM), RotationIntervalMs: week.Milliseconds(),
 		})
-		must(t, err)
+		must.OK(t, err)
 		keys = append(keys, key)
 	}
 	return keys
@@ -63,7 +64,7 @@ func TestBacklogOfRotationsDoesNotWaitForTicks(t *testing.T) {
 func TestBacklogOfDeletionsDoesNotWaitForTicks(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		n, keys := runOneTick(t, func(n *node.Node, key crypto.KeyID) {
-			must(t, clustertest.ResultError(n.Propose(t.Context(), &storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{
+			must.OK(t, clustertest.ResultError(n.Propose(t.Context(), &storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{
 				ScheduleKeyDeletion: &storepb.ScheduleKeyDeletion{KeyId: key[:], Days: 7},
 			}})))
 		})

@@ -9,6 +9,7 @@ import (
 	"meridian/cluster/node"
 	"meridian/cluster/node/clustertest"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
 )
 
 // The nodes take turns at scheduled backups, and the first turn belongs to the lowest id. Here that node has restarted
@@ -27,7 +28,7 @@ func TestSealedNodeLeavesScheduledBackupsToOthers(t *testing.T) {
 			c.Backups = backup.Schedule{Every: time.Hour, To: sealedDir, Keep: 1}
 		}
 		r.Kill(0)
-		must(t, r.Start(0))
+		must.OK(t, r.Start(0))
 		waitFor(t, func() bool { return r.Node(0).Status().SealError != "" })
 
 		next := r.Node(1)
@@ -35,7 +36,7 @@ func TestSealedNodeLeavesScheduledBackupsToOthers(t *testing.T) {
 		waitFor(t, func() bool { return next.Status().Backups.Newest.Node == next.Status().NodeID })
 
 		files, err := os.ReadDir(sealedDir)
-		must(t, err)
+		must.OK(t, err)
 		if len(files) != 0 {
 			t.Errorf("the sealed node has written %v; want no files", files)
 		}

@@ -12,6 +12,7 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // If only the leader's clock jumps ahead, the leader must not destroy or rotate the keys that now look due. To notice
@@ -33,15 +34,15 @@ func leaderClockJumps(t *testing.T, voterDown bool) {
 	}})
 	ctx := within(t, time.Minute)
 	doomed, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-	must(t, err)
-	must(t, clustertest.ResultError(r.Node(1).Propose(ctx, &storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{
+	must.OK(t, err)
+	must.OK(t, clustertest.ResultError(r.Node(1).Propose(ctx, &storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{
 		ScheduleKeyDeletion: &storepb.ScheduleKeyDeletion{KeyId: doomed[:], Days: 7},
 	}})))
 	rotating, version := crypto.NewKeyID(), crypto.NewVersionID()
 	binding := crypto.MaterialBinding(regionName, rotating, version, crypto.AlgorithmXAES256GCM)
 	wrapped, err := r.Node(0).Wrap(binding, crypto.NewMaterial(crypto.AlgorithmXAES256GCM))
-	must(t, err)
-	must(t, clustertest.ResultError(r.Node(0).Propose(ctx, &storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: &storepb.CreateKey{
+	must.OK(t, err)
+	must.OK(t, clustertest.ResultError(r.Node(0).Propose(ctx, &storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: &storepb.CreateKey{
 		KeyId: rotating[:], VersionId: version[:], Algorithm: uint32(crypto.AlgorithmXAES256GCM), Wrapped: wrapped,
 		Creator:            clustertest.Account,
 		RotationIntervalMs: (7 * 24 * time.Hour).Milliseconds(),
@@ -60,7 +61,7 @@ func leaderClockJumps(t *testing.T, voterDown bool) {
 	leader := r.Leader()
 	for range 20 { // During these reads, the leader learns that all clocks agree.
 		_, err := stateOf(ctx, r, leader, doomed)
-		must(t, err)
+		must.OK(t, err)
 	}
 	time.Sleep(2 * jobInterval) // The leader's jobs run while all clocks agree.
 	down := -1

@@ -16,6 +16,7 @@ import (
 	"meridian/store"
 	"meridian/store/storetest/damage"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -48,18 +49,18 @@ func TestStateThatFailsTheStartIsRebuiltAtTheNext(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{Nodes: 1})
 		key, err := clustertest.CreateKey(within(t, time.Minute), r.Node(0), regionName)
-		must(t, err)
+		must.OK(t, err)
 		r.Kill(0)
 		db, err := bbolt.Open(filepath.Join(r.Dir(0), "state.db"), 0o600, nil)
-		must(t, err)
-		must(t, db.Update(func(tx *bbolt.Tx) error {
+		must.OK(t, err)
+		must.OK(t, db.Update(func(tx *bbolt.Tx) error {
 			return tx.Bucket([]byte("region")).Put([]byte("roster"), []byte("a record without a checksum"))
 		}))
-		must(t, db.Close())
+		must.OK(t, db.Close())
 		if err := r.Start(0); !errors.Is(err, store.ErrCorrupt) {
 			t.Fatalf("the first start returned %v; want ErrCorrupt", err)
 		}
-		must(t, serveAll(t, r, []crypto.KeyID{key}))
+		must.OK(t, serveAll(t, r, []crypto.KeyID{key}))
 	})
 }
 
@@ -74,34 +75,34 @@ func TestNodeHealsOrStopsAfterADamagedPageOfAnyFile(t *testing.T) {
 		var keys []crypto.KeyID
 		for i := range 40 {
 			key, err := clustertest.CreateKey(within(t, time.Minute), r.Node(0), regionName)
-			must(t, err)
+			must.OK(t, err)
 			keys = append(keys, key)
 			if i == 20 {
-				must(t, r.Stop(0)) // takes a snapshot
-				must(t, r.Start(0))
+				must.OK(t, r.Stop(0)) // takes a snapshot
+				must.OK(t, r.Start(0))
 				r.WaitReady()
 			}
 		}
 		r.Kill(0)
 		good := memdir.New(t)
 		files, err := filepath.Glob(filepath.Join(r.Dir(0), "snapshots", "*", "*"))
-		must(t, err)
+		must.OK(t, err)
 		for _, name := range []string{"raft.db", "state.db", "members.json"} {
 			files = append(files, filepath.Join(r.Dir(0), name))
 		}
 		content := map[string][]byte{}
 		for _, path := range files {
 			content[path], err = os.ReadFile(path)
-			must(t, err)
+			must.OK(t, err)
 			content[path] = content[path][:min(len(content[path]), 1<<20)] // bbolt grows a file far beyond its pages
 			damage.Replace(t, path, content[path])
 		}
-		must(t, os.CopyFS(good, os.DirFS(r.Dir(0))))
+		must.OK(t, os.CopyFS(good, os.DirFS(r.Dir(0))))
 		for _, path := range files {
 			all := slices.Collect(damage.Sweep(content[path], 1, tier.Size(8, 1)))
 			for i := 0; i < len(all); i += tier.Size(len(all)/10+1, 1) {
-				must(t, os.RemoveAll(r.Dir(0)))
-				must(t, os.CopyFS(r.Dir(0), os.DirFS(good)))
+				must.OK(t, os.RemoveAll(r.Dir(0)))
+				must.OK(t, os.CopyFS(r.Dir(0), os.DirFS(good)))
 				all[i].Apply(t, path)
 				err := serveAll(t, r, keys)
 				isRejected := errors.Is(err, node.ErrNoLog) || errors.Is(err, node.ErrLogCorrupt) ||

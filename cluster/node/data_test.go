@@ -13,6 +13,7 @@ import (
 	"meridian/cluster/node/clustertest"
 	"meridian/crypto"
 	"meridian/store"
+	"meridian/store/storetest/must"
 )
 
 // A follower restarts under its old id with an empty data directory, so it has forgotten its votes. It must exit with
@@ -64,7 +65,7 @@ func TestRegionFormsOnlyOnceAllVotersHaveStarted(t *testing.T) {
 			if r.Node(i) != nil {
 				t.Fatalf("node %d formed the region with two of three voters", i)
 			}
-			must(t, r.Exited(i))
+			must.OK(t, r.Exited(i))
 		}
 		if err := r.Start(2); err != nil {
 			t.Fatal(err)
@@ -76,13 +77,13 @@ func TestRegionFormsOnlyOnceAllVotersHaveStarted(t *testing.T) {
 func TestLostOrDamagedStateIsRebuilt(t *testing.T) {
 	t.Parallel()
 	for name, spoil := range map[string]func(t *testing.T, state string){
-		"removed": func(t *testing.T, state string) { must(t, os.Remove(state)) },
+		"removed": func(t *testing.T, state string) { must.OK(t, os.Remove(state)) },
 		"no database at all": func(t *testing.T, state string) {
-			must(t, os.WriteFile(state, []byte(strings.Repeat("nothing of the kind", 1000)), 0o600))
+			must.OK(t, os.WriteFile(state, []byte(strings.Repeat("nothing of the kind", 1000)), 0o600))
 		},
-		"emptied": func(t *testing.T, state string) { must(t, os.Truncate(state, 0)) },
+		"emptied": func(t *testing.T, state string) { must.OK(t, os.Truncate(state, 0)) },
 		"marked as damaged": func(t *testing.T, state string) {
-			must(t, os.WriteFile(filepath.Join(filepath.Dir(state), "state.damaged"), nil, 0o600))
+			must.OK(t, os.WriteFile(filepath.Join(filepath.Dir(state), "state.damaged"), nil, 0o600))
 		},
 	} {
 		for _, snapshot := range []bool{false, true} {
@@ -95,20 +96,20 @@ func TestLostOrDamagedStateIsRebuilt(t *testing.T) {
 				create := func(count int) {
 					for range count {
 						key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-						must(t, err)
+						must.OK(t, err)
 						keys = append(keys, key)
 					}
 				}
 				create(20)
 				if snapshot {
-					must(t, r.Stop(0)) // A clean stop takes a snapshot, and compacts the log.
-					must(t, r.Start(0))
+					must.OK(t, r.Stop(0)) // A clean stop takes a snapshot, and compacts the log.
+					must.OK(t, r.Start(0))
 					r.WaitReady()
 					create(10)
 				}
 				r.Kill(0)
 				spoil(t, filepath.Join(r.Dir(0), "state.db"))
-				must(t, r.Start(0))
+				must.OK(t, r.Start(0))
 				r.WaitReady()
 				for _, key := range keys {
 					if state, err := stateOf(ctx, r, 0, key); err != nil || state != store.Enabled {
@@ -130,8 +131,8 @@ func TestIntactStateIsKeptAfterRunsThatDiedReadingIt(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{Nodes: 1})
 		r.Kill(0)
-		must(t, os.WriteFile(filepath.Join(r.Dir(0), "state.reading"), []byte(".."), 0o600))
-		must(t, r.Start(0))
+		must.OK(t, os.WriteFile(filepath.Join(r.Dir(0), "state.reading"), []byte(".."), 0o600))
+		must.OK(t, r.Start(0))
 		r.WaitReady()
 		files, err := filepath.Glob(filepath.Join(r.Dir(0), "state.*"))
 		if err != nil || len(files) != 1 {
@@ -149,7 +150,7 @@ func TestStartRejectsMissingForeignOrOutdatedFiles(t *testing.T) {
 		want  error
 	}{
 		"log removed": {func(t *testing.T, r, _ *clustertest.Cluster) {
-			must(t, os.Remove(filepath.Join(r.Dir(0), "raft.db")))
+			must.OK(t, os.Remove(filepath.Join(r.Dir(0), "raft.db")))
 		}, node.ErrNoLog},
 		"state of another cluster": {func(t *testing.T, r, other *clustertest.Cluster) {
 			copyFile(t, filepath.Join(other.Dir(0), "state.db"), filepath.Join(r.Dir(0), "state.db"))
@@ -166,14 +167,14 @@ func TestStartRejectsMissingForeignOrOutdatedFiles(t *testing.T) {
 		"older log, newer state": {func(t *testing.T, r, _ *clustertest.Cluster) {
 			log := filepath.Join(r.Dir(0), "raft.db")
 			copyFile(t, log, log+".old")
-			must(t, r.Start(0))
+			must.OK(t, r.Start(0))
 			r.WaitReady()
 			for range 10 {
 				_, err := clustertest.CreateKey(within(t, 10*time.Second), r.Node(0), regionName)
-				must(t, err)
+				must.OK(t, err)
 			}
 			r.Kill(0)
-			must(t, os.Rename(log+".old", log))
+			must.OK(t, os.Rename(log+".old", log))
 		}, node.ErrLogTail},
 	} {
 		runSimulated(t, name, func(t *testing.T) {
@@ -220,13 +221,13 @@ func TestNodeThatWasDownCatchesUpFromASnapshot(t *testing.T) {
 		var keys []crypto.KeyID
 		for range 120 {
 			key, err := clustertest.CreateKey(ctx, writer, regionName)
-			must(t, err)
+			must.OK(t, err)
 			keys = append(keys, key)
 		}
 		// The leader compacts its log, and so drops entries that the stopped node lacks.
-		must(t, clustertest.ResultError(writer.Propose(ctx, clustertest.Disable(keys[0]))))
+		must.OK(t, clustertest.ResultError(writer.Propose(ctx, clustertest.Disable(keys[0]))))
 		waitFor(t, func() bool { return len(snapshotsIn(t, r.Dir(r.Leader()))) > 0 })
-		must(t, r.Start(away))
+		must.OK(t, r.Start(away))
 		r.WaitReady()
 		if len(snapshotsIn(t, r.Dir(away))) == 0 {
 			t.Error("the node caught up without a snapshot, so the test proves nothing")
@@ -242,7 +243,7 @@ func TestNodeThatWasDownCatchesUpFromASnapshot(t *testing.T) {
 		}
 		// The node can also restart from the installed snapshot.
 		r.Kill(away)
-		must(t, r.Start(away))
+		must.OK(t, r.Start(away))
 		r.WaitReady()
 	})
 }
@@ -250,7 +251,7 @@ func TestNodeThatWasDownCatchesUpFromASnapshot(t *testing.T) {
 func snapshotsIn(t *testing.T, dir string) []string {
 	t.Helper()
 	found, err := filepath.Glob(filepath.Join(dir, "snapshots", "*", "meta.json"))
-	must(t, err)
+	must.OK(t, err)
 	var done []string
 	for _, path := range found {
 		if !strings.HasSuffix(filepath.Dir(path), ".tmp") {
@@ -283,13 +284,6 @@ func waitRegistered(t *testing.T, r *clustertest.Cluster, i int) {
 	})
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // One node's Raft log has a corrupt entry. A second node has an intact copy of that entry, and the third node has none.
 // The corrupt copy must never be applied or replicated.
 func TestDamagedLogEntryReachesNobody(t *testing.T) {
@@ -297,22 +291,22 @@ func TestDamagedLogEntryReachesNobody(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{})
 		ctx := within(t, 60*time.Second)
 		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-		must(t, err)
+		must.OK(t, err)
 		r.Kill(2)
 		from := 0
 		if r.Node(1).Status().Role == "leader" {
 			from = 1
 		}
-		must(t, clustertest.ResultError(r.Node(from).Propose(ctx, clustertest.Describe(key, "payments-UNIQUE"))))
+		must.OK(t, clustertest.ResultError(r.Node(from).Propose(ctx, clustertest.Describe(key, "payments-UNIQUE"))))
 		r.Kill(0)
 		r.Kill(1)
 		log := filepath.Join(r.Dir(0), "raft.db")
 		data, err := os.ReadFile(log)
-		must(t, err)
+		must.OK(t, err)
 		if !bytes.Contains(data, []byte("payments-UNIQUE")) {
 			t.Fatal("the description is not in the log")
 		}
-		must(t, os.WriteFile(log, bytes.ReplaceAll(data, []byte("payments-UNIQUE"), []byte("payments-UNIQUX")), 0o600))
+		must.OK(t, os.WriteFile(log, bytes.ReplaceAll(data, []byte("payments-UNIQUE"), []byte("payments-UNIQUX")), 0o600))
 		for i := range 3 {
 			if err := r.Start(i); err != nil && !errors.Is(err, node.ErrLogCorrupt) {
 				t.Fatalf("node %d: Start returned %v; want no error or node.ErrLogCorrupt", i, err)
@@ -349,25 +343,25 @@ func TestLoneNodeStartsWithACorruptEntryThatItHasApplied(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{Nodes: 1})
 		ctx := within(t, 60*time.Second)
 		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-		must(t, err)
+		must.OK(t, err)
 		for _, description := range []string{"payments-UNIQUE", "latest"} {
-			must(t, clustertest.ResultError(r.Node(0).Propose(ctx, clustertest.Describe(key, description))))
+			must.OK(t, clustertest.ResultError(r.Node(0).Propose(ctx, clustertest.Describe(key, description))))
 		}
 		r.Kill(0)
 		log := filepath.Join(r.Dir(0), "raft.db")
 		data, err := os.ReadFile(log)
-		must(t, err)
+		must.OK(t, err)
 		if !bytes.Contains(data, []byte("payments-UNIQUE")) {
 			t.Fatal("the description is not in the log")
 		}
-		must(t, os.WriteFile(log, bytes.ReplaceAll(data, []byte("payments-UNIQUE"), []byte("payments-UNIQUX")), 0o600))
+		must.OK(t, os.WriteFile(log, bytes.ReplaceAll(data, []byte("payments-UNIQUE"), []byte("payments-UNIQUX")), 0o600))
 
 		for start := range 2 {
-			must(t, r.Start(0))
+			must.OK(t, r.Start(0))
 			r.WaitReady()
 			_, err = clustertest.CreateKey(ctx, r.Node(0), regionName)
-			must(t, err)
-			must(t, r.Node(0).Read(ctx, func(v *store.View) error {
+			must.OK(t, err)
+			must.OK(t, r.Node(0).Read(ctx, func(v *store.View) error {
 				k, err := v.Key(key)
 				if err == nil && k.Description != "latest" {
 					t.Errorf("after start %d, the description is %q; want latest", start, k.Description)
@@ -382,6 +376,6 @@ func TestLoneNodeStartsWithACorruptEntryThatItHasApplied(t *testing.T) {
 func copyFile(t *testing.T, from, to string) {
 	t.Helper()
 	data, err := os.ReadFile(from)
-	must(t, err)
-	must(t, os.WriteFile(to, data, 0o600))
+	must.OK(t, err)
+	must.OK(t, os.WriteFile(to, data, 0o600))
 }

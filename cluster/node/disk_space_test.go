@@ -15,6 +15,7 @@ import (
 	"meridian/cluster/node"
 	"meridian/cluster/node/clustertest"
 	"meridian/cluster/protocol"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -38,11 +39,11 @@ func backupDuringWrites(t *testing.T, r *clustertest.Cluster, writes int) error 
 	t.Helper()
 	ctx := within(t, time.Minute)
 	stream, err := r.Node(0).Backups().Open(ctx, false)
-	must(t, err)
+	must.OK(t, err)
 	defer stream.Close()
 	for range writes {
 		_, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-		must(t, err)
+		must.OK(t, err)
 	}
 	_, err = io.Copy(io.Discard, stream)
 	return err
@@ -67,7 +68,7 @@ func TestBackupIsAbortedOnlyIfItTakesTheReserve(t *testing.T) {
 			free.Store(test.free)
 			err := backupDuringWrites(t, r, test.writes)
 			if !test.wantAbort {
-				must(t, err)
+				must.OK(t, err)
 			} else if !errors.As(err, new(*backup.AbortError)) || !strings.Contains(err.Error(), "disk.reserve") {
 				t.Errorf("the backup ended with %v; want an AbortError that names disk.reserve", err)
 			}
@@ -83,18 +84,18 @@ func TestSwollenStateIsCompactedAtStartIfItFits(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		var free atomic.Uint64
 		r := soleNodeWithFreeSpace(t, &free, 1)
-		must(t, backupDuringWrites(t, r, 700))
+		must.OK(t, backupDuringWrites(t, r, 700))
 		key, err := clustertest.CreateKey(within(t, time.Minute), r.Node(0), regionName)
-		must(t, err)
-		must(t, r.Stop(0)) // stopping takes a Raft snapshot of the oversized state file
+		must.OK(t, err)
+		must.OK(t, r.Stop(0)) // stopping takes a Raft snapshot of the oversized state file
 		path := filepath.Join(r.Dir(0), "state.db")
 		start := func(when string, wantCompacted bool) {
-			must(t, r.Start(0))
+			must.OK(t, r.Start(0))
 			r.WaitReady()
 			_, err := stateOf(within(t, time.Minute), r, 0, key)
-			must(t, err)
+			must.OK(t, err)
 			size, err := r.Node(0).StateSize()
-			must(t, err)
+			must.OK(t, err)
 			if compacted := size < 4<<20; compacted != wantCompacted {
 				t.Errorf("%s: the state has %d bytes; want it compacted: %v", when, size, wantCompacted)
 			}
@@ -104,7 +105,7 @@ func TestSwollenStateIsCompactedAtStartIfItFits(t *testing.T) {
 		start("without space for the copy", false)
 		free.Store(testReserve - 1)
 		start("with space for the copy", true)
-		must(t, os.Remove(path))
+		must.OK(t, os.Remove(path))
 		start("rebuilt from the snapshot", true)
 	})
 }
@@ -133,7 +134,7 @@ func TestBackupIsAbortedBeforeItStopsWrites(t *testing.T) {
 			free.Store(test.free) // the node notices this only at its next periodic check, so it still accepts writes
 			err := backupDuringWrites(t, r, 100)
 			if !test.wantAbort {
-				must(t, err)
+				must.OK(t, err)
 			} else if !errors.As(err, new(*backup.AbortError)) || !strings.Contains(err.Error(), "disk.min_free") {
 				t.Errorf("the backup ended with %v; want an AbortError that names disk.min_free", err)
 			}
@@ -149,17 +150,17 @@ func TestStateIsCompactedAtStartIfThatCuresALowDisk(t *testing.T) {
 		r := soleNodeWithFreeSpace(t, &free, testMinFree)
 		// Writes during a backup leave a few MiB of unused pages in the state file. That is too little to trigger a
 		// compaction unless the disk is also low on space.
-		must(t, backupDuringWrites(t, r, 100))
+		must.OK(t, backupDuringWrites(t, r, 100))
 		for _, step := range []struct {
 			free          uint64
 			wantCompacted bool
 		}{{testMinFree, false}, {testMinFree / 8, false}, {testMinFree - 1, true}} {
 			r.Kill(0)
 			free.Store(step.free)
-			must(t, r.Start(0))
+			must.OK(t, r.Start(0))
 			r.WaitReady()
 			size, err := r.Node(0).StateSize()
-			must(t, err)
+			must.OK(t, err)
 			if compacted := size < 1<<20; compacted != step.wantCompacted {
 				t.Errorf("%d bytes free: the state has %d bytes; want it compacted: %v",
 					step.free, size, step.wantCompacted)
@@ -182,7 +183,7 @@ func TestRoutineSnapshotLeavesTheReserveFree(t *testing.T) {
 		// With far less space free than disk.reserve, the snapshot is allowed. The node then keeps its emergency space in a
 		// file that it has preallocated.
 		free.Store(testReserve / 2)
-		must(t, r.Node(0).TakeSnapshot())
+		must.OK(t, r.Node(0).TakeSnapshot())
 	})
 }
 
@@ -200,7 +201,7 @@ func TestScheduledBackupsLeaveRoomForASnapshot(t *testing.T) {
 	}})
 	awaitAttempt := func() protocol.BackupStatus {
 		r.Node(0).Backups().Schedule(schedule)
-		for ctx := within(t, time.Minute); ; must(t, wait.Sleep(ctx, 10*time.Millisecond, nil)) {
+		for ctx := within(t, time.Minute); ; must.OK(t, wait.Sleep(ctx, 10*time.Millisecond, nil)) {
 			if status := r.Node(0).Status().Backups; status.Error != "" || status.Newest.File != "" {
 				return status
 			}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"meridian/cluster/node/clustertest"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -40,8 +41,8 @@ func TestReadsResumeAsSoonAsTheTermOpens(t *testing.T) {
 		r.slowSyncs(10*time.Millisecond, r.followers...)
 		r.Kill(r.leader)
 		_, err := r.Node(r.Leader()).AwaitLeaderTerm(within(t, time.Minute))
-		must(t, err)
-		must(t, r.readWithin(t.Context(), 50*time.Millisecond, r.followers...))
+		must.OK(t, err)
+		must.OK(t, r.readWithin(t.Context(), 50*time.Millisecond, r.followers...))
 	})
 }
 
@@ -61,7 +62,7 @@ func TestNodeThatAbstainsGetsNoEarlyVote(t *testing.T) {
 			if r.Leader() == abstaining {
 				wins++
 			}
-			must(t, r.Start(r.leader))
+			must.OK(t, r.Start(r.leader))
 			r.wantService(allRecover, "small", r.all()...)
 			r.makeFirstNodeLead()
 		}
@@ -101,7 +102,7 @@ func TestFaultyFollowerDoesNotDeposeAHealthyLeader(t *testing.T) {
 		},
 		"it restarts": func(r *liveRegion) func() {
 			r.Kill(faulty)
-			return func() { must(r.t, r.Start(faulty)) }
+			return func() { must.OK(r.t, r.Start(faulty)) }
 		},
 	} {
 		runSimulated(t, name, func(t *testing.T) {
@@ -146,6 +147,6 @@ func TestFormerLeaderIsElectedAgainWithoutATimeout(t *testing.T) {
 		<-term.Done()
 		r.Reconnect(r.leader)
 		_, err := r.Node(r.leader).AwaitLeaderTerm(within(t, 2*time.Second))
-		must(t, err)
+		must.OK(t, err)
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"meridian/cluster/node"
 	"meridian/cluster/node/clustertest"
 	"meridian/cluster/node/raftlog"
+	"meridian/store/storetest/must"
 )
 
 func TestFormingNodeReportsWhichVoterItWaitsFor(t *testing.T) {
@@ -28,14 +29,14 @@ func TestFormingNodeReportsWhichVoterItWaitsFor(t *testing.T) {
 				}
 			}
 		}})
-		must(t, r.Start(0))
-		must(t, r.Start(1))
+		must.OK(t, r.Start(0))
+		must.OK(t, r.Start(1))
 		waitFor(t, func() bool {
 			mu.Lock()
 			defer mu.Unlock()
 			return slices.Contains(phases, "forming: waiting for n3 (connection refused)")
 		})
-		must(t, r.Start(2))
+		must.OK(t, r.Start(2))
 		r.WaitReady()
 		mu.Lock()
 		defer mu.Unlock()

@@ -14,6 +14,7 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // A follower forwards several commands in one RPC. The leader rejects the invalid ones and still applies the others.
@@ -22,7 +23,7 @@ func TestForwardedCommandsAreValidatedSeparately(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{})
 		n := r.Node(r.Follower())
 		key, err := clustertest.CreateKey(within(t, time.Minute), n, regionName)
-		must(t, err)
+		must.OK(t, err)
 		describe := func(origin string) *storepb.Command {
 			id := crypto.NewKeyID() // Any 16 random bytes will do.
 			return &storepb.Command{
@@ -37,7 +38,7 @@ func TestForwardedCommandsAreValidatedSeparately(t *testing.T) {
 		shortID.Id = shortID.Id[1:]
 		// The middle three are invalid: one claims to come from another node, one has a short id, and one is empty.
 		got, err := n.Forward(describe(self), describe("another"), shortID, &storepb.Command{}, describe(self))
-		must(t, err)
+		must.OK(t, err)
 		want := []string{"OUTCOME_DECIDED", "OUTCOME_REFUSED", "OUTCOME_REFUSED", "OUTCOME_REFUSED", "OUTCOME_DECIDED"}
 		if !slices.Equal(got, want) {
 			t.Errorf("outcomes %v, want %v", got, want)
@@ -62,8 +63,8 @@ func TestLargestResponseToForwardedCommandsArrives(t *testing.T) {
 		n := r.Node(r.Follower())
 		ctx := within(t, time.Minute)
 		key, err := clustertest.CreateKey(ctx, n, regionName)
-		must(t, err)
-		must(t, clustertest.ResultError(n.Propose(ctx, clustertest.Describe(key, strings.Repeat("\U0001f511", 8192)))))
+		must.OK(t, err)
+		must.OK(t, clustertest.ResultError(n.Propose(ctx, clustertest.Describe(key, strings.Repeat("\U0001f511", 8192)))))
 		// The result of each of these small commands includes the key, with its description of 8,192 4-byte characters.
 		var commands []*storepb.Command
 		for range 64 {
@@ -72,7 +73,7 @@ func TestLargestResponseToForwardedCommandsArrives(t *testing.T) {
 			commands = append(commands, c)
 		}
 		got, err := n.Forward(commands...)
-		must(t, err)
+		must.OK(t, err)
 		for _, outcome := range got {
 			if outcome != "OUTCOME_DECIDED" {
 				t.Fatalf("got the outcomes %v; want only OUTCOME_DECIDED", got)
@@ -143,7 +144,7 @@ func TestManyWritesThroughAFollower(t *testing.T) {
 		n := r.Node(r.Follower())
 		ctx := within(t, time.Minute)
 		key, err := clustertest.CreateKey(ctx, n, regionName)
-		must(t, err)
+		must.OK(t, err)
 		var wg sync.WaitGroup
 		for i := range 300 {
 			wg.Go(func() {
@@ -162,7 +163,7 @@ func TestManyWritesThroughAFollower(t *testing.T) {
 		wg.Wait()
 		leader := r.Node(r.Leader())
 		waitFor(t, func() bool { return leader.Pending() == 0 && leader.Waiting() == 0 })
-		must(t, n.Read(ctx, func(v *store.View) error {
+		must.OK(t, n.Read(ctx, func(v *store.View) error {
 			for i := range 250 {
 				if got, err := v.Alias(fmt.Sprintf("alias/many-%d", i)); err != nil || got != key {
 					return fmt.Errorf("alias %d: %v, %w", i, got, err)

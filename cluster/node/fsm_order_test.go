@@ -12,6 +12,7 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/testcmd"
 	"meridian/store/storetest/tier"
 )
 
@@ -75,15 +76,7 @@ func (m *tracedFSM) applyCommands(commands ...*storepb.Command) {
 func (m *tracedFSM) formRegion() {
 	members := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a:1"}}})
 	m.Apply(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: members})
-	m.applyCommands(&storepb.Command{Body: &storepb.Command_InitRegion{InitRegion: &storepb.InitRegion{
-		ClusterId:    []byte("cluster id 00001"),
-		DataEpoch:    []byte("data epoch 00001"),
-		Region:       "r1",
-		Account:      "1",
-		Keyrings:     []*storepb.WrappedKeyring{{Provider: "file", KeyId: "k", Ciphertext: []byte("keyring")}},
-		Canary:       []byte("canary"),
-		FeatureLevel: store.FeatureLevel,
-	}}})
+	m.applyCommands(testcmd.InitRegion(store.FeatureLevel))
 }
 
 // A write is acknowledged once its index is visible. By then the node must have evicted a disabled key, opened a new

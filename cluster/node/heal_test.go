@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/node"
 	"meridian/cluster/node/clustertest"
 	"meridian/store"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -166,7 +167,7 @@ func TestFlippedBitsHeal(t *testing.T) {
 		for round := range 6 {
 			i := round % r.Len()
 			used, err := r.Node(i).StateSize() // The file is much longer, because bbolt grows it in large steps.
-			must(t, err)
+			must.OK(t, err)
 			r.Kill(i)
 			for range 20 {
 				flip(t, r.path(i, "state.db"), random.Int64N(used), random.IntN(8))
@@ -174,7 +175,7 @@ func TestFlippedBitsHeal(t *testing.T) {
 			r.write(2)
 			// If the start itself meets a corrupt record, it fails, and the next one rebuilds the state.
 			if err := r.Start(i); !errors.Is(err, store.ErrCorrupt) {
-				must(t, err)
+				must.OK(t, err)
 			}
 			r.run(i)
 			// The integrity check begins within checkDelay, and makes the node exit if it finds corruption. The node

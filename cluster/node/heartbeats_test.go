@@ -15,6 +15,7 @@ import (
 	"meridian/cluster/node/nodeerr"
 	"meridian/cluster/node/settings"
 	"meridian/store"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -30,7 +31,7 @@ func newMixedRegion(t *testing.T, heartbeats ...time.Duration) *liveRegion {
 func (r *liveRegion) makeFirstNodeLead() {
 	r.t.Helper()
 	if leader := r.Leader(); leader != 0 {
-		must(r.t, r.Node(leader).TransferTo(r.t.Context(), r.Node(0)))
+		must.OK(r.t, r.Node(leader).TransferTo(r.t.Context(), r.Node(0)))
 	}
 	r.leader = 0
 	for i := range r.followers {
@@ -100,7 +101,7 @@ func TestNewLeaderWaitsForTheLongLeaseOfAnOlderVersion(t *testing.T) {
 		})
 		r.makeFirstNodeLead()
 		r.Cut(0)
-		must(t, clustertest.ProposeWithRetry(within(t, time.Minute), r.Node(1), clustertest.Disable(r.key)))
+		must.OK(t, clustertest.ProposeWithRetry(within(t, time.Minute), r.Node(1), clustertest.Disable(r.key)))
 		if err := r.read(t.Context(), 0); !errors.Is(err, node.ErrUnavailable) {
 			t.Errorf("after the disable, a read on the former leader returned %v, want ErrUnavailable", err)
 		}
@@ -130,7 +131,7 @@ func TestFollowersRenewInTimeForAShortLease(t *testing.T) {
 		for range 100 {
 			for _, i := range r.all() {
 				withoutWaiting := node.ReadOptions{AtOnce: true}
-				must(t, r.Node(i).ReadWith(t.Context(), withoutWaiting, func(*store.View) error { return nil }))
+				must.OK(t, r.Node(i).ReadWith(t.Context(), withoutWaiting, func(*store.View) error { return nil }))
 			}
 			time.Sleep(7 * time.Millisecond)
 		}
@@ -174,7 +175,7 @@ func TestFollowersReadUnderWritesOnSlowDisks(t *testing.T) {
 				time.Sleep(370 * time.Millisecond)
 			}
 			for range 200 {
-				must(t, r.readWithin(t.Context(), 200*time.Millisecond, r.all()...))
+				must.OK(t, r.readWithin(t.Context(), 200*time.Millisecond, r.all()...))
 				time.Sleep(100 * time.Millisecond)
 			}
 		})

@@ -9,6 +9,7 @@ import (
 	"meridian/cluster/node"
 	"meridian/cluster/node/clustertest"
 	"meridian/store"
+	"meridian/store/storetest/must"
 )
 
 // A leader that has just been cut off still believes that it is the leader, and its lease is still valid. A
@@ -23,7 +24,7 @@ func TestReadIndexNeedsAQuorum(t *testing.T) {
 		linearizable := func(d time.Duration) error {
 			return n.ReadWith(within(t, d), node.ReadOptions{Linearizable: true}, func(*store.View) error { return nil })
 		}
-		must(t, linearizable(30*time.Second))
+		must.OK(t, linearizable(30*time.Second))
 		r.Cut(leader)
 		if err := linearizable(300 * time.Millisecond); !errors.Is(err, node.ErrUnavailable) {
 			t.Errorf("a linearizable read on the isolated leader returned %v; want ErrUnavailable", err)
@@ -42,7 +43,7 @@ func TestVotersDoNotConfirmAnEarlierTerm(t *testing.T) {
 		r.wantService(allRecover, "small", r.all()...)
 		leader := r.Node(r.leader)
 		term := r.term(r.leader)
-		must(t, leader.ConfirmTerm(within(t, time.Second), term))
+		must.OK(t, leader.ConfirmTerm(within(t, time.Second), term))
 		if err := leader.ConfirmTerm(within(t, time.Second), term-1); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("the confirmation of an earlier term ended with %v; want a timeout", err)
 		}
@@ -56,15 +57,15 @@ func TestNewLeaderServesNoReadsUntilItHasAppliedItsLog(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{})
 		ctx := within(t, time.Minute)
 		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-		must(t, err)
-		must(t, clustertest.ResultError(r.Node(0).Propose(ctx, clustertest.Describe(key, "before"))))
+		must.OK(t, err)
+		must.OK(t, clustertest.ResultError(r.Node(0).Propose(ctx, clustertest.Describe(key, "before"))))
 
 		// A follower stops applying entries, misses an acknowledged write, and is then made the leader.
 		successor := r.Follower()
 		n := r.Node(successor)
 		release := n.HangApply()
 		defer release()
-		must(t, clustertest.ResultError(r.Node(r.Leader()).Propose(ctx, clustertest.Describe(key, "acknowledged"))))
+		must.OK(t, clustertest.ResultError(r.Node(r.Leader()).Propose(ctx, clustertest.Describe(key, "acknowledged"))))
 		for n.Status().Role != "leader" {
 			if leader := r.Leader(); leader != successor {
 				_ = r.Node(leader).TransferTo(t.Context(), n)

@@ -7,6 +7,7 @@ import (
 	"meridian/cluster/node"
 	"meridian/cluster/node/clustertest"
 	"meridian/store"
+	"meridian/store/storetest/must"
 )
 
 // A leader that shuts down gracefully gives up its lease, so the next write need not wait for the lease to expire.
@@ -47,13 +48,13 @@ func TestNewLeaseDoesNotCoverAnOldView(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{})
 		ctx := within(t, time.Minute)
 		id, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-		must(t, err)
+		must.OK(t, err)
 		away := r.Follower()
 		r.Cut(away)
-		must(t, clustertest.ProposeWithRetry(ctx, r.Node((away+1)%r.Len()), clustertest.Disable(id)))
+		must.OK(t, clustertest.ProposeWithRetry(ctx, r.Node((away+1)%r.Len()), clustertest.Disable(id)))
 
 		var seen []store.KeyState
-		must(t, r.Node(away).Read(ctx, func(v *store.View) error {
+		must.OK(t, r.Node(away).Read(ctx, func(v *store.View) error {
 			r.Reconnect(away)
 			waitFor(t, func() bool { return r.Node(away).Ready(ctx) == nil })
 			key, err := v.Key(id)

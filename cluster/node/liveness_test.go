@@ -16,6 +16,7 @@ import (
 	"meridian/cluster/node/clustertest"
 	"meridian/cluster/node/settings"
 	"meridian/crypto"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -48,7 +49,7 @@ func newLiveRegion(t *testing.T, nodes int, changes ...func(i int, c *node.Confi
 	r := &liveRegion{t: t, Cluster: clustertest.New(t, clustertest.Options{Nodes: nodes, Configure: configure})}
 	var err error
 	r.key, err = clustertest.CreateKey(t.Context(), r.Node(0), regionName)
-	must(t, err)
+	must.OK(t, err)
 	r.leader = r.Leader()
 	for i := range nodes {
 		if i != r.leader {
@@ -166,7 +167,7 @@ func TestStalledLeaderStepsDownAndStaysDown(t *testing.T) {
 			repair()
 			r.wantService(allRecover, largeText, r.all()...)
 			waitFor(t, func() bool { return old.Status().CannotLead == "" })
-			must(t, r.Node(r.Leader()).TransferTo(t.Context(), old))
+			must.OK(t, r.Node(r.Leader()).TransferTo(t.Context(), old))
 		})
 	}
 }
@@ -201,7 +202,7 @@ func TestNodeThatSteppedDownVotesButCampaignsLate(t *testing.T) {
 			if took := time.Since(killed); took > 3*time.Second {
 				t.Errorf("the election took %v; want the node with the fault to vote as soon as any other", took)
 			}
-			must(t, r.Start(successor))
+			must.OK(t, r.Start(successor))
 			r.wantService(allRecover, "small", r.followers...)
 		}
 	})
@@ -287,7 +288,7 @@ func TestShortStallCausesNoElection(t *testing.T) {
 			release()
 			time.Sleep(10 * time.Second)
 		}
-		must(t, stopWrites())
+		must.OK(t, stopWrites())
 		if got := r.term(r.leader); got != term {
 			t.Errorf("the term rose from %d to %d; want no election", term, got)
 		}
@@ -305,13 +306,13 @@ func TestFollowerCatchesUpOnceLargePacketsPass(t *testing.T) {
 			for range 3 {
 				r.wantService(majorityWrites, largeText, r.leader)
 			}
-			must(t, r.Node(r.leader).TakeSnapshot())
+			must.OK(t, r.Node(r.leader).TakeSnapshot())
 			// Leadership moves away and back, so that the leader starts replicating to the follower afresh.
-			must(t, r.Node(r.leader).TransferTo(t.Context(), r.Node(r.followers[1])))
+			must.OK(t, r.Node(r.leader).TransferTo(t.Context(), r.Node(r.followers[1])))
 			r.wantService(majorityWrites, largeText, r.leader)
-			must(t, r.Node(r.followers[1]).TransferTo(t.Context(), r.Node(r.leader)))
+			must.OK(t, r.Node(r.followers[1]).TransferTo(t.Context(), r.Node(r.leader)))
 			r.DropLarge(victim, clustertest.Received)
-			must(t, r.Start(victim))
+			must.OK(t, r.Start(victim))
 			time.Sleep(12 * time.Second)
 			r.DropLarge(victim, 0)
 			r.wantService(allRecover, largeText, victim)
@@ -331,7 +332,7 @@ func TestDeadConnectionsAreReplaced(t *testing.T) {
 			r := newLiveRegion(t, 3)
 			for _, i := range r.all() { // Each node leads once, so that it has pooled streams to every other node.
 				if r.Leader() != i {
-					must(t, r.Node(r.Leader()).TransferTo(t.Context(), r.Node(i)))
+					must.OK(t, r.Node(r.Leader()).TransferTo(t.Context(), r.Node(i)))
 				}
 				r.wantService(allRecover, "small", r.all()...)
 			}
@@ -360,16 +361,16 @@ func TestFailedTransfersDoNotBlockTheLeader(t *testing.T) {
 		leader := r.Node(r.leader)
 		dead := r.Node(r.followers[0])
 		r.Kill(r.followers[0])
-		must(t, r.write(t.Context(), r.leader, "the dead node lacks this"))
+		must.OK(t, r.write(t.Context(), r.leader, "the dead node lacks this"))
 		for attempt := range 4 {
 			if err := leader.TransferTo(within(t, 5*time.Second), dead); err == nil {
 				t.Fatal("a transfer to a dead node succeeded")
 			}
 			r.wantService(time.Second, fmt.Sprint(attempt), r.leader, r.followers[1])
 		}
-		must(t, leader.TransferTo(t.Context(), r.Node(r.followers[1])))
+		must.OK(t, leader.TransferTo(t.Context(), r.Node(r.followers[1])))
 		r.wantService(allRecover, "small", r.followers[1])
-		must(t, r.Node(r.followers[1]).TransferTo(t.Context(), leader))
+		must.OK(t, r.Node(r.followers[1]).TransferTo(t.Context(), leader))
 		r.wantService(allRecover, "small", r.leader)
 	})
 }
@@ -383,7 +384,7 @@ func TestShutdownTransfersToAVoterThatResponds(t *testing.T) {
 			r.Cut(r.followers[dead])
 			time.Sleep(time.Second)
 			began := time.Now()
-			must(t, r.Stop(r.leader))
+			must.OK(t, r.Stop(r.leader))
 			r.Leader()
 			if took := time.Since(began); took >= settings.DefaultTiming().Heartbeat {
 				t.Errorf("the next leader was elected after %v; want no election timeout", took)

@@ -12,6 +12,7 @@ import (
 
 	"meridian/cluster/node"
 	"meridian/cluster/node/clustertest"
+	"meridian/store/storetest/must"
 )
 
 // databaseLosses are the ways in which another program can take a running node's database away.
@@ -34,11 +35,11 @@ func (r *liveRegion) wantLastCopy(i int) {
 	if problem := r.Node(i).Status().Disk.Problem; !strings.Contains(problem, "meridian backup save") {
 		t.Errorf("the disk's problem is %q; want the advice to save", problem)
 	}
-	must(t, r.read(t.Context(), i))
+	must.OK(t, r.read(t.Context(), i))
 	stream, err := r.Node(i).Backups().Open(t.Context(), false)
-	must(t, err)
+	must.OK(t, err)
 	_, err = io.Copy(io.Discard, stream)
-	must(t, errors.Join(err, stream.Close(), r.Exited(i)))
+	must.OK(t, errors.Join(err, stream.Close(), r.Exited(i)))
 }
 
 func TestOnlyNodeWithoutItsDatabaseRejectsTheNextWrite(t *testing.T) {
@@ -46,7 +47,7 @@ func TestOnlyNodeWithoutItsDatabaseRejectsTheNextWrite(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Simulate(t, func(t *testing.T) {
 				r := newLiveRegion(t, 1)
-				must(t, lose(r.Dir(0)))
+				must.OK(t, lose(r.Dir(0)))
 				r.wantLastCopy(0)
 				time.Sleep(20 * time.Second) // The periodic checks must not stop the node.
 				r.wantLastCopy(0)
@@ -59,9 +60,9 @@ func TestNodeWritesAgainWhenItsDatabaseIsMovedBack(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := newLiveRegion(t, 1)
 		path := filepath.Join(r.Dir(0), "state.db")
-		must(t, os.Rename(path, path+".moved"))
+		must.OK(t, os.Rename(path, path+".moved"))
 		r.wantLastCopy(0)
-		must(t, os.Rename(path+".moved", path))
+		must.OK(t, os.Rename(path+".moved", path))
 		r.wantService(5*time.Second, "back", 0)
 	})
 }
@@ -70,14 +71,14 @@ func TestNodeWritesAgainWhenItsDatabaseIsMovedBack(t *testing.T) {
 func TestMajorityWritesWithoutALeaderThatLostItsDatabase(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := newLiveRegion(t, 3)
-		must(t, os.RemoveAll(r.Dir(r.leader)))
+		must.OK(t, os.RemoveAll(r.Dir(r.leader)))
 		r.wantService(5*time.Second, "healthy majority", r.followers...)
 		stopReads := r.repeat(func(ctx context.Context) error { return r.read(ctx, r.leader) })
 		for range 20 {
-			must(t, r.write(t.Context(), r.followers[0], "more"))
+			must.OK(t, r.write(t.Context(), r.followers[0], "more"))
 			time.Sleep(100 * time.Millisecond)
 		}
-		must(t, stopReads())
+		must.OK(t, stopReads())
 		r.wantLastCopy(r.leader)
 
 		newLeader := r.Leader()
@@ -95,20 +96,20 @@ func TestInstalledSnapshotIsNoLossOfTheDatabase(t *testing.T) {
 		behind := r.followers[0]
 		path := filepath.Join(r.Dir(behind), "state.db")
 		before, err := os.Stat(path)
-		must(t, err)
+		must.OK(t, err)
 		r.Kill(behind)
 		for range 5 {
-			must(t, r.write(t.Context(), r.leader, "missed"))
+			must.OK(t, r.write(t.Context(), r.leader, "missed"))
 		}
-		must(t, r.Node(r.leader).TakeSnapshot())
-		must(t, r.Start(behind))
+		must.OK(t, r.Node(r.leader).TakeSnapshot())
+		must.OK(t, r.Start(behind))
 		r.wantService(30*time.Second, "caught up", behind)
 		after, err := os.Stat(path)
-		must(t, err)
+		must.OK(t, err)
 		if os.SameFile(before, after) {
 			t.Fatal("the node has caught up without a snapshot")
 		}
-		must(t, os.Remove(path)) // The new file is tracked.
+		must.OK(t, os.Remove(path)) // The new file is tracked.
 		time.Sleep(3 * time.Second)
 		r.wantLastCopy(behind)
 	})

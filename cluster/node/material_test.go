@@ -10,6 +10,7 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // Imported material expires only when the clocks of the Raft voters agree that its time is up. Every node then drops it
@@ -20,13 +21,13 @@ func TestImportedMaterialExpires(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{Configure: func(i int, c *node.Config) { c.Now = clocks[i].now }})
 		ctx := within(t, time.Minute)
 		key, err := clustertest.ImportKey(ctx, r.Node(0), regionName, time.Now().Add(week))
-		must(t, err)
+		must.OK(t, err)
 		lasting, err := clustertest.ImportKey(ctx, r.Node(0), regionName, time.Time{})
-		must(t, err)
+		must.OK(t, err)
 		s, _, err := sealOn(ctx, r.Node(0), key)
-		must(t, err)
+		must.OK(t, err)
 		for i := range r.Len() {
-			must(t, openOn(ctx, r.Node(i), key, s))
+			must.OK(t, openOn(ctx, r.Node(i), key, s))
 			if !r.Node(i).IsReady(key) {
 				t.Fatalf("node %d did not cache the material that it used", i)
 			}
@@ -67,13 +68,13 @@ func TestDeletedMaterialLeavesMemory(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{})
 		ctx := within(t, time.Minute)
 		key, err := clustertest.ImportKey(ctx, r.Node(0), regionName, time.Time{})
-		must(t, err)
+		must.OK(t, err)
 		s, _, err := sealOn(ctx, r.Node(0), key)
-		must(t, err)
+		must.OK(t, err)
 		for i := range r.Len() {
-			must(t, openOn(ctx, r.Node(i), key, s))
+			must.OK(t, openOn(ctx, r.Node(i), key, s))
 		}
-		must(t, clustertest.ResultError(r.Node(1).Propose(ctx, clustertest.DeleteMaterial(key))))
+		must.OK(t, clustertest.ResultError(r.Node(1).Propose(ctx, clustertest.DeleteMaterial(key))))
 		for i := range r.Len() {
 			if err := openOn(ctx, r.Node(i), key, s); !errors.Is(err, store.ErrVersionNotFound) {
 				t.Errorf("node %d: decrypting with deleted material returned %v; want ErrVersionNotFound", i, err)
@@ -91,12 +92,12 @@ func TestPrivateKeyOnEveryNode(t *testing.T) {
 		pair, err := clustertest.CreateKeyWith(ctx, r.Node(0), regionName, &storepb.CreateKey{
 			Spec: "EC_P256", Usage: "SIGN/VERIFY", Algorithm: uint32(crypto.AlgorithmECP256),
 		})
-		must(t, err)
+		must.OK(t, err)
 		symmetric, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-		must(t, err)
+		must.OK(t, err)
 		use := func(i int, key crypto.KeyID, f func(v *store.View, k *store.Key) error) {
 			t.Helper()
-			must(t, r.Node(i).Read(ctx, func(v *store.View) error {
+			must.OK(t, r.Node(i).Read(ctx, func(v *store.View) error {
 				k, err := v.Key(key)
 				if err != nil {
 					return err
@@ -154,7 +155,7 @@ func TestWrapUnwrapAndFingerprintOfMaterial(t *testing.T) {
 		place := crypto.MaterialBinding(regionName, crypto.NewKeyID(), crypto.NewVersionID(), crypto.AlgorithmXSM4GCM)
 		material := crypto.NewMaterial(place.Algorithm)
 		wrapped, err := n.Wrap(place, material)
-		must(t, err)
+		must.OK(t, err)
 		token := place
 		token.Purpose = crypto.PurposeImport
 		if got, err := n.Unwrap(place, wrapped); err != nil || !got.Equal(material) {
@@ -163,12 +164,12 @@ func TestWrapUnwrapAndFingerprintOfMaterial(t *testing.T) {
 		if _, err := n.Unwrap(token, wrapped); !errors.Is(err, crypto.ErrUnwrap) {
 			t.Errorf("Unwrap for another purpose returned %v; want ErrUnwrap", err)
 		}
-		must(t, n.SelfCheck(place, wrapped))
+		must.OK(t, n.SelfCheck(place, wrapped))
 		if err := n.SelfCheck(token, wrapped); !errors.Is(err, crypto.ErrUnwrap) {
 			t.Errorf("SelfCheck for another purpose returned %v; want ErrUnwrap", err)
 		}
 		fingerprint, err := n.Fingerprint(place, material)
-		must(t, err)
+		must.OK(t, err)
 		for i := range r.Len() {
 			waitFor(t, func() bool { return !r.Node(i).Status().Sealed })
 			if same, err := r.Node(i).SameMaterial(place, fingerprint, material); err != nil || !same {

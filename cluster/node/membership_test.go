@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"meridian/cluster/node/clustertest"
+	"meridian/store/storetest/must"
 )
 
 // All three nodes create a join token at the same moment. Each reads the membership locally, and a commit takes a round
@@ -24,7 +25,7 @@ func TestConcurrentJoinTokensAreAllStored(t *testing.T) {
 		}
 		requests.Wait()
 		view, err := r.Node(r.leader).Membership().View(t.Context())
-		must(t, err)
+		must.OK(t, err)
 		if got := len(view.Tokens); got != 3 {
 			t.Errorf("the region has %d tokens; want 3", got)
 		}
@@ -39,12 +40,12 @@ func TestEndTokensOutlastsAnOutageAndSparesLaterTokens(t *testing.T) {
 		m := r.Node(follower).Membership()
 		countTokens := func() int {
 			view, err := m.View(t.Context())
-			must(t, err)
+			must.OK(t, err)
 			return len(view.Tokens)
 		}
 		invite := func() {
 			_, _, err := m.Invite(t.Context(), 1, false)
-			must(t, err)
+			must.OK(t, err)
 		}
 		invite()
 		r.Cut(follower)

@@ -8,6 +8,7 @@ import (
 	"meridian/cluster/node"
 	"meridian/cluster/node/clustertest"
 	"meridian/store"
+	"meridian/store/storetest/must"
 )
 
 // Calls to a partitioned leader hang instead of failing. Followers must still find the next leader, and the old leader
@@ -17,7 +18,7 @@ func TestCutOffLeader(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{Configure: func(_ int, c *node.Config) { c.Timing.Hold = 4 * time.Second }})
 		ctx := within(t, time.Minute)
 		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-		must(t, err)
+		must.OK(t, err)
 		for round := range 3 {
 			leader, follower := r.Leader(), r.Follower()
 			command, before, after := clustertest.Disable(key), store.Enabled, store.Disabled
@@ -53,13 +54,13 @@ func TestLeaderThatReceivesNoCallsStepsDown(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{})
 		ctx := within(t, 2*time.Minute)
 		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-		must(t, err)
+		must.OK(t, err)
 		leader, follower := r.Leader(), r.Follower()
 		r.BlockInbound(leader)
 		waitFor(t, func() bool { return r.Node(leader).Status().Role != "leader" })
 		steppedDown := time.Now()
 		waitFor(t, func() bool { state, err := stateOf(ctx, r, follower, key); return err == nil && state == store.Enabled })
-		must(t, clustertest.ResultError(r.Node(follower).Propose(ctx, clustertest.Disable(key))))
+		must.OK(t, clustertest.ResultError(r.Node(follower).Propose(ctx, clustertest.Disable(key))))
 		usual := r.Config(follower).Timing.Heartbeat
 		waitFor(t, r.Node(leader).MayCampaign)
 		if late := time.Since(steppedDown); late < 9*usual || late > 11*usual {
@@ -73,7 +74,7 @@ func TestLeaderThatReceivesNoCallsStepsDown(t *testing.T) {
 			_ = r.Node(r.Leader()).TransferTo(t.Context(), r.Node(leader)) // fails until the node has caught up
 			return r.Node(leader).Status().Role == "leader" && r.Node(leader).Timeouts() == 2*usual
 		})
-		must(t, clustertest.ProposeWithRetry(ctx, r.Node(follower), clustertest.Enable(key)))
+		must.OK(t, clustertest.ProposeWithRetry(ctx, r.Node(follower), clustertest.Enable(key)))
 	})
 }
 
@@ -84,7 +85,7 @@ func TestForwardedWriteSurvivesTheLeadersDeath(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{})
 		ctx := within(t, time.Minute)
 		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-		must(t, err)
+		must.OK(t, err)
 		for delay := range 6 {
 			leader, follower := r.Leader(), r.Follower()
 			node := r.Node(follower)
@@ -98,8 +99,8 @@ func TestForwardedWriteSurvivesTheLeadersDeath(t *testing.T) {
 			if err := <-done; err != nil {
 				t.Fatalf("the write returned %v; want success", err)
 			}
-			must(t, clustertest.ResultError(node.Propose(ctx, deleteAlias("alias/lost"))))
-			must(t, r.Start(leader))
+			must.OK(t, clustertest.ResultError(node.Propose(ctx, deleteAlias("alias/lost"))))
+			must.OK(t, r.Start(leader))
 			r.WaitReady()
 		}
 	})
@@ -116,7 +117,7 @@ func TestRareRenewalsKeepTheLeader(t *testing.T) {
 			c.Timing.LeaseRenewal = 30 * c.Timing.Heartbeat
 			c.Timing.Lease = 4 * c.Timing.LeaseRenewal
 		}})
-		must(t, r.Node(r.Leader()).TransferTo(t.Context(), r.Node(r.Follower())))
+		must.OK(t, r.Node(r.Leader()).TransferTo(t.Context(), r.Node(r.Follower())))
 		time.Sleep(time.Second)
 		leader := r.Node(r.Leader())
 		term := leader.Status().Term

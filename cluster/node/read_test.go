@@ -15,6 +15,7 @@ import (
 	"meridian/cluster/node"
 	"meridian/cluster/node/clustertest"
 	"meridian/store"
+	"meridian/store/storetest/must"
 )
 
 // raise atomically sets the counter to n, unless the counter is already higher.
@@ -231,7 +232,7 @@ func TestNodeWithoutALeaseServesOnlyStaleReads(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{Configure: func(_ int, c *node.Config) { c.Timing.LeaseWait = time.Hour }})
 		ctx := within(t, time.Minute)
 		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-		must(t, err)
+		must.OK(t, err)
 		away := r.Follower()
 		read := func(o node.ReadOptions) (state store.KeyState, err error) {
 			err = r.Node(away).ReadWith(ctx, o, func(v *store.View) error {
@@ -256,7 +257,7 @@ func TestNodeWithoutALeaseServesOnlyStaleReads(t *testing.T) {
 		}
 		readsAtOnce(store.Enabled)
 		r.Cut(away)
-		must(t, clustertest.ProposeWithRetry(ctx, r.Node((away+1)%r.Len()), clustertest.Disable(key)))
+		must.OK(t, clustertest.ProposeWithRetry(ctx, r.Node((away+1)%r.Len()), clustertest.Disable(key)))
 		state, err := read(node.ReadOptions{AtOnce: true})
 		if !errors.Is(err, node.ErrUnavailable) || !strings.Contains(err.Error(), "no lease") {
 			t.Errorf("at once: %v, %v; want an error that names the lease", state, err)

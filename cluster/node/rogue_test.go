@@ -16,6 +16,7 @@ import (
 	"meridian/cluster/node"
 	"meridian/cluster/node/clustertest"
 	"meridian/cluster/node/settings"
+	"meridian/store/storetest/must"
 )
 
 // A certificate from the region's CA does not make a node a member. A follower accepts Raft messages from an unknown
@@ -30,7 +31,7 @@ func TestRegionRejectsARemovedNode(t *testing.T) {
 		c := r.NonMemberConfig(rogue).Transport
 		c.Region, c.NodeID = regionName, rogue
 		tr, err := transport.Open(c)
-		must(t, err)
+		must.OK(t, err)
 		tr.Start()
 		defer func() { _ = tr.Close() }()
 		voter := r.Config(victim).Voters[victim]
@@ -68,10 +69,10 @@ func TestRegionRejectsARemovedNode(t *testing.T) {
 		// except that the node was removed.
 		wantEveryCallDenied(t, tr, voter, "Enter")
 		conn, err := tr.Connect(voter.ID, voter.Address)
-		must(t, err)
+		must.OK(t, err)
 		defer conn.Close()
 		entered, err := clusterpb.NewInternodeClient(conn).Enter(t.Context(), new(clusterpb.EnterRequest))
-		must(t, err)
+		must.OK(t, err)
 		if entered.Term != 0 {
 			t.Errorf("Enter reveals the term %d to the removed node; want 0", entered.Term)
 		}
@@ -92,14 +93,14 @@ func TestRegionRejectsAConfiguredVoterThatNeverJoined(t *testing.T) {
 			}
 		}})
 		victim := r.Follower()
-		must(t, r.Stop(victim))
+		must.OK(t, r.Stop(victim))
 		listed.Store(true)
-		must(t, r.Start(victim))
+		must.OK(t, r.Start(victim))
 		r.WaitReady()
 		c := r.NonMemberConfig(rogue).Transport
 		c.Region, c.NodeID = regionName, rogue
 		tr, err := transport.Open(c)
-		must(t, err)
+		must.OK(t, err)
 		tr.Start()
 		defer func() { _ = tr.Close() }()
 		wantEveryCallDenied(t, tr, r.Config(victim).Voters[victim], "Enter", "Identify")
@@ -111,7 +112,7 @@ func TestRegionRejectsAConfiguredVoterThatNeverJoined(t *testing.T) {
 func wantEveryCallDenied(t *testing.T, from *transport.Transport, to settings.Voter, exceptions ...string) {
 	t.Helper()
 	conn, err := from.Connect(to.ID, to.Address)
-	must(t, err)
+	must.OK(t, err)
 	ctx, service := within(t, 30*time.Second), clusterpb.Internode_ServiceDesc
 	wantDenied := func(name string, err error) {
 		t.Helper()
@@ -133,9 +134,9 @@ func wantEveryCallDenied(t *testing.T, from *transport.Transport, to settings.Vo
 	}
 	for _, s := range service.Streams {
 		stream, err := conn.NewStream(ctx, &s, "/"+service.ServiceName+"/"+s.StreamName)
-		must(t, err)
-		must(t, stream.SendMsg(&clusterpb.AckRequest{}))
-		must(t, stream.CloseSend())
+		must.OK(t, err)
+		must.OK(t, stream.SendMsg(&clusterpb.AckRequest{}))
+		must.OK(t, stream.CloseSend())
 		wantDenied(s.StreamName, stream.RecvMsg(&clusterpb.AckResponse{}))
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 const week = 7 * 24 * time.Hour
@@ -90,7 +91,7 @@ func TestLaggingNodeDecryptsEverythingDuringARotation(t *testing.T) {
 		key, err := clustertest.CreateKeyWith(ctx, r.Node(0), regionName, &storepb.CreateKey{
 			Algorithm: uint32(crypto.AlgorithmXAES256GCM), RotationIntervalMs: (2 * time.Second).Milliseconds(),
 		})
-		must(t, err)
+		must.OK(t, err)
 		rotateBehind(ctx, t, r, key, func(*node.Node) {}) // The callback is empty: the leader rotates the key by itself.
 	})
 }
@@ -212,15 +213,15 @@ func TestLeaderFinishesAnAbandonedRotation(t *testing.T) {
 		}})
 		ctx := within(t, time.Minute)
 		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-		must(t, err)
+		must.OK(t, err)
 		disabled, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-		must(t, err)
+		must.OK(t, err)
 		started := time.Now()
 		version, err := addVersion(ctx, r.Node(r.Follower()), key)
-		must(t, err)
+		must.OK(t, err)
 		other, err := addVersion(ctx, r.Node(r.Follower()), disabled)
-		must(t, err)
-		must(t, clustertest.ResultError(r.Node(0).Propose(ctx, clustertest.Disable(disabled))))
+		must.OK(t, err)
+		must.OK(t, clustertest.ResultError(r.Node(0).Propose(ctx, clustertest.Disable(disabled))))
 		for i := range r.Len() {
 			waitFor(t, func() bool {
 				now, err := primaryOn(ctx, r.Node(i), key)
@@ -246,11 +247,11 @@ func TestNextLeaderFinishesARotation(t *testing.T) {
 		}})
 		ctx := within(t, time.Minute)
 		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-		must(t, err)
+		must.OK(t, err)
 		leader := r.Leader()
 		started := time.Now()
 		version, err := addVersion(ctx, r.Node(leader), key)
-		must(t, err)
+		must.OK(t, err)
 		r.Kill(leader)
 		if time.Since(started) >= hold {
 			t.Fatal("the set-up took so long that the first leader may have finished the rotation")
@@ -280,9 +281,9 @@ func TestRotationKeepsTheAlgorithm(t *testing.T) {
 			key, err := clustertest.CreateKeyWith(ctx, n, regionName, &storepb.CreateKey{
 				Spec: spec, Algorithm: uint32(algorithm), RotationIntervalMs: week.Milliseconds(),
 			})
-			must(t, err)
+			must.OK(t, err)
 			s, _, err := sealOn(ctx, n, key)
-			must(t, err)
+			must.OK(t, err)
 			keys[key] = s
 		}
 		clock.offset.Store(int64(week + time.Hour))
@@ -291,8 +292,8 @@ func TestRotationKeepsTheAlgorithm(t *testing.T) {
 				s, versions, err := sealOn(ctx, n, key)
 				return err == nil && versions == 2 && s.version != old.version && openOn(ctx, n, key, s) == nil
 			})
-			must(t, openOn(ctx, n, key, old))
-			must(t, n.Read(ctx, func(v *store.View) error {
+			must.OK(t, openOn(ctx, n, key, old))
+			must.OK(t, n.Read(ctx, func(v *store.View) error {
 				versions, err := v.Versions(key)
 				if err == nil && versions[0].Algorithm != versions[1].Algorithm {
 					err = fmt.Errorf("versions of %v and %v", versions[0].Algorithm, versions[1].Algorithm)
@@ -318,19 +319,19 @@ func TestUnfinishedRotationsDoNotBlockOtherKeys(t *testing.T) {
 			key, err := clustertest.CreateKeyWith(ctx, n, regionName, &storepb.CreateKey{
 				Algorithm: uint32(crypto.AlgorithmXAES256GCM), RotationIntervalMs: (4 * time.Second).Milliseconds(),
 			})
-			must(t, err)
+			must.OK(t, err)
 			return key
 		}
 		for range node.JobBatch + 1 {
 			_, err := addVersion(ctx, n, create())
-			must(t, err)
+			must.OK(t, err)
 		}
 		key := create()
 		first, err := primaryOn(ctx, n, key)
-		must(t, err)
+		must.OK(t, err)
 		waitFor(t, func() bool {
 			now, err := primaryOn(ctx, n, key)
-			must(t, err)
+			must.OK(t, err)
 			return now != first
 		})
 	})

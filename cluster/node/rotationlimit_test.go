@@ -11,6 +11,7 @@ import (
 	"meridian/cluster/node/clustertest"
 	"meridian/crypto"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // At the region's limit of key versions, due rotations wait. A metric shows that, and the leader proposes no commands
@@ -30,7 +31,7 @@ func TestRotationStopsAtTheLimitOfVersions(t *testing.T) {
 			key, err := clustertest.CreateKeyWith(ctx, n, regionName, &storepb.CreateKey{
 				Algorithm: uint32(crypto.AlgorithmXAES256GCM), RotationIntervalMs: week.Milliseconds(),
 			})
-			must(t, err)
+			must.OK(t, err)
 			keys = append(keys, key)
 		}
 		rotated := func() (done int) {
@@ -60,11 +61,11 @@ func TestRotationStopsAtTheLimitOfVersions(t *testing.T) {
 		// Destroying the rotated key frees two versions, so the other two keys can rotate.
 		for _, key := range keys {
 			_, versions, err := sealOn(ctx, n, key)
-			must(t, err)
+			must.OK(t, err)
 			if versions == 1 {
 				continue
 			}
-			must(t, clustertest.ResultError(n.Propose(ctx, &storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{
+			must.OK(t, clustertest.ResultError(n.Propose(ctx, &storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{
 				ScheduleKeyDeletion: &storepb.ScheduleKeyDeletion{KeyId: key[:], Days: 7},
 			}})))
 			break

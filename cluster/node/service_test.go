@@ -20,6 +20,7 @@ import (
 	"meridian/store"
 	"meridian/store/seal"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 func TestEveryNodeDecryptsAnotherNodesCiphertext(t *testing.T) {
@@ -27,7 +28,7 @@ func TestEveryNodeDecryptsAnotherNodesCiphertext(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{})
 		ctx := within(t, 30*time.Second)
 		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-		must(t, err)
+		must.OK(t, err)
 		use := func(i int, f func(x crypto.Cipher) error) error {
 			return r.Node(i).Read(ctx, func(v *store.View) error {
 				k, err := v.Key(key)
@@ -42,9 +43,9 @@ func TestEveryNodeDecryptsAnotherNodesCiphertext(t *testing.T) {
 			})
 		}
 		var sealed []byte
-		must(t, use(0, func(x crypto.Cipher) error { sealed = x.Seal(nil, []byte("text"), []byte("aad")); return nil }))
+		must.OK(t, use(0, func(x crypto.Cipher) error { sealed = x.Seal(nil, []byte("text"), []byte("aad")); return nil }))
 		for i := range r.Len() {
-			must(t, use(i, func(x crypto.Cipher) error {
+			must.OK(t, use(i, func(x crypto.Cipher) error {
 				text, err := x.Open(nil, sealed, []byte("aad"))
 				if err == nil && !bytes.Equal(text, []byte("text")) {
 					return errors.New("other text")
@@ -53,7 +54,7 @@ func TestEveryNodeDecryptsAnotherNodesCiphertext(t *testing.T) {
 			}))
 		}
 		// An unknown version is not found, even though the key's material is cached.
-		must(t, r.Node(0).Read(ctx, func(v *store.View) error {
+		must.OK(t, r.Node(0).Read(ctx, func(v *store.View) error {
 			k, err := v.Key(key)
 			if err != nil {
 				return err
@@ -69,9 +70,9 @@ func TestEveryNodeDecryptsAnotherNodesCiphertext(t *testing.T) {
 // otherRoot returns a seal provider whose root key is not the region's.
 func otherRoot(t *testing.T) seal.Provider {
 	path := filepath.Join(t.TempDir(), "other.key")
-	must(t, seal.GenerateFile(path))
+	must.OK(t, seal.GenerateFile(path))
 	p, err := seal.OpenFile(path)
-	must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { _ = p.Close() })
 	return p
 }
@@ -90,11 +91,11 @@ func TestSealedNodeReplicatesButCannotUseKeys(t *testing.T) {
 		ctx := within(t, 30*time.Second)
 		use.Store(true)
 		r.Kill(2)
-		must(t, r.Start(2))
+		must.OK(t, r.Start(2))
 		n := r.Node(2)
 		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-		must(t, err)
-		must(t, n.Read(ctx, func(v *store.View) error {
+		must.OK(t, err)
+		must.OK(t, n.Read(ctx, func(v *store.View) error {
 			k, err := v.Key(key)
 			if err != nil {
 				return err
@@ -139,8 +140,8 @@ func TestDueKeysAreDestroyedWhenClocksAgree(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{Configure: func(i int, c *node.Config) { c.Now = clocks[i].now }})
 		ctx := within(t, time.Minute)
 		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-		must(t, err)
-		must(t, clustertest.ResultError(r.Node(1).Propose(ctx, &storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{
+		must.OK(t, err)
+		must.OK(t, clustertest.ResultError(r.Node(1).Propose(ctx, &storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{
 			ScheduleKeyDeletion: &storepb.ScheduleKeyDeletion{KeyId: key[:], Days: 7},
 		}})))
 		const jump = int64(8 * 24 * time.Hour)
@@ -172,8 +173,8 @@ func TestDueRotationMakesANewPrimaryVersion(t *testing.T) {
 		id, version := crypto.NewKeyID(), crypto.NewVersionID()
 		binding := crypto.MaterialBinding(regionName, id, version, crypto.AlgorithmXAES256GCM)
 		wrapped, err := n.Wrap(binding, crypto.NewMaterial(crypto.AlgorithmXAES256GCM))
-		must(t, err)
-		must(t, clustertest.ResultError(n.Propose(ctx, &storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: &storepb.CreateKey{
+		must.OK(t, err)
+		must.OK(t, clustertest.ResultError(n.Propose(ctx, &storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: &storepb.CreateKey{
 			KeyId: id[:], VersionId: version[:], Algorithm: uint32(crypto.AlgorithmXAES256GCM), Wrapped: wrapped,
 			Creator:            clustertest.Account,
 			RotationIntervalMs: (7 * 24 * time.Hour).Milliseconds(),
@@ -219,7 +220,7 @@ func TestMembersReportsEachNodesStatusOrError(t *testing.T) {
 		asker := r.Node(3 - leader - dead) // the remaining one of the nodes 0, 1 and 2
 		r.Kill(dead)
 		members, err := asker.Members(ctx)
-		must(t, err)
+		must.OK(t, err)
 		if len(members) != 3 {
 			t.Fatalf("Members: got %d members; want 3", len(members))
 		}
@@ -271,7 +272,7 @@ func TestGracefulStopTransfersLeadership(t *testing.T) {
 		ctx := within(t, 30*time.Second)
 		leader, follower := r.Leader(), r.Follower()
 		key, err := clustertest.CreateKey(ctx, r.Node(leader), regionName)
-		must(t, err)
+		must.OK(t, err)
 		stopped := make(chan error, 1)
 		go func() { stopped <- r.Stop(leader) }()
 		waitFor(t, func() bool {
@@ -279,11 +280,11 @@ func TestGracefulStopTransfersLeadership(t *testing.T) {
 			return id != "" && id != r.Config(leader).NodeID
 		})
 		started := time.Now()
-		must(t, clustertest.ResultError(r.Node(follower).Propose(ctx, clustertest.Disable(key))))
+		must.OK(t, clustertest.ResultError(r.Node(follower).Propose(ctx, clustertest.Disable(key))))
 		if took := time.Since(started); took > 2*time.Second {
 			t.Errorf("write after the hand-over took %v; want at most %v", took, 2*time.Second)
 		}
-		must(t, <-stopped)
+		must.OK(t, <-stopped)
 		if len(snapshotsIn(t, r.Dir(leader))) == 0 {
 			t.Error("the graceful stop took no snapshot")
 		}
@@ -300,7 +301,7 @@ func TestMetricsShowTheNodeAndRaft(t *testing.T) {
 	r := clustertest.New(t, clustertest.Options{Nodes: 1, Configure: func(_ int, c *node.Config) { c.Metrics = registry }})
 	ctx := within(t, 30*time.Second)
 	_, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-	must(t, err)
+	must.OK(t, err)
 	values := gather(t, registry)
 	// Metrics such as raft_apply would be missing here, without any error, if hashicorp/raft sent them to another node's
 	// sink.
@@ -320,14 +321,14 @@ func TestMetricsShowTheNodeAndRaft(t *testing.T) {
 		}
 	}
 	r.Kill(0) // unregisters the metrics, so that the next start can register them again
-	must(t, r.Start(0))
+	must.OK(t, r.Start(0))
 	r.WaitReady()
 }
 
 func gather(t *testing.T, g prometheus.Gatherer) map[string]float64 {
 	t.Helper()
 	families, err := g.Gather()
-	must(t, err)
+	must.OK(t, err)
 	values := make(map[string]float64)
 	for _, f := range families {
 		m := f.GetMetric()[0]
@@ -340,7 +341,7 @@ func TestStoppedNodeRejectsEveryCall(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{Nodes: 1})
 		n := r.Node(0)
-		must(t, r.Stop(0))
+		must.OK(t, r.Stop(0))
 		ctx := context.Background()
 		if err := n.Read(ctx, func(*store.View) error { return nil }); !errors.Is(err, node.ErrStopped) {
 			t.Errorf("read: %v; want node.ErrStopped", err)
@@ -354,7 +355,7 @@ func TestStoppedNodeRejectsEveryCall(t *testing.T) {
 		if s := n.Status(); s.Role != "stopped" {
 			t.Errorf(`role %q; want "stopped"`, s.Role)
 		}
-		must(t, n.Shutdown(ctx)) // A second shutdown is harmless.
+		must.OK(t, n.Shutdown(ctx)) // A second shutdown is harmless.
 	})
 }
 
@@ -365,13 +366,13 @@ func TestMaterialLeavesMemoryWithItsKey(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{Configure: func(_ int, c *node.Config) { c.Now = clock.now }})
 		ctx := within(t, time.Minute)
 		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-		must(t, err)
+		must.OK(t, err)
 		// The function use loads the key's material on every node. That works for a disabled key too, because the method
 		// Cipher leaves the check of the key's state to its caller.
 		use := func() {
 			t.Helper()
 			for i := range r.Len() {
-				must(t, r.Node(i).Read(ctx, func(v *store.View) error {
+				must.OK(t, r.Node(i).Read(ctx, func(v *store.View) error {
 					k, err := v.Key(key)
 					if err != nil {
 						return err
@@ -391,10 +392,10 @@ func TestMaterialLeavesMemoryWithItsKey(t *testing.T) {
 			}
 		}
 		use()
-		must(t, clustertest.ResultError(r.Node(0).Propose(ctx, clustertest.Disable(key))))
+		must.OK(t, clustertest.ResultError(r.Node(0).Propose(ctx, clustertest.Disable(key))))
 		waitEvicted()
 		use()
-		must(t, clustertest.ResultError(r.Node(0).Propose(ctx, schedule(key))))
+		must.OK(t, clustertest.ResultError(r.Node(0).Propose(ctx, schedule(key))))
 		waitEvicted()
 		use()
 		clock.offset.Store(int64(8 * 24 * time.Hour)) // The deletion is due after seven days.

@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/base/disk"
 	"meridian/cluster/node"
 	"meridian/cluster/node/clustertest"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -79,7 +80,7 @@ func TestReadsSurviveStalledSyncsOnEveryNode(t *testing.T) {
 			}
 			repair()
 			r.wantService(allRecover, "small", r.all()...)
-			must(t, stopReads())
+			must.OK(t, stopReads())
 		})
 	}
 }
@@ -91,7 +92,7 @@ func TestExplicitStallLimitEndsTheProcess(t *testing.T) {
 		r := newLiveRegion(t, 1, func(_ int, c *node.Config) { c.Disk.StallLimit = 10 * time.Second })
 		r.slowSyncs(forever, 0)
 		time.Sleep(10 * time.Second)
-		must(t, r.Exited(0))
+		must.OK(t, r.Exited(0))
 		time.Sleep(4 * time.Second)
 		if err := r.Exited(0); !errors.Is(err, disk.ErrNoWrites) {
 			t.Errorf("the node exited with %v; want ErrNoWrites", err)
@@ -138,10 +139,10 @@ func TestSlowDisksElectALeader(t *testing.T) {
 				if !test.suddenFault {
 					stop := r.repeat(func(ctx context.Context) error { return r.write(ctx, r.leader, "small") })
 					time.Sleep(3 * time.Second)
-					must(t, stop())
+					must.OK(t, stop())
 				}
 				if test.graceful {
-					must(t, r.Stop(r.leader))
+					must.OK(t, r.Stop(r.leader))
 				} else {
 					r.Kill(r.leader)
 				}
@@ -155,8 +156,8 @@ func TestLeadershipIsTransferredOnSlowDisks(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := newLiveRegion(t, 3)
 		r.slowSyncs(500*time.Millisecond, r.all()...)
-		must(t, r.write(t.Context(), r.leader, "small"))
-		must(t, r.Node(r.leader).TransferTo(t.Context(), r.Node(r.followers[0])))
+		must.OK(t, r.write(t.Context(), r.leader, "small"))
+		must.OK(t, r.Node(r.leader).TransferTo(t.Context(), r.Node(r.followers[0])))
 		r.wantSuccessor(15 * time.Second)
 	})
 }
@@ -171,6 +172,6 @@ func TestStalledVoterDeclinesATransfer(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "its disk is stalled") {
 			t.Errorf("the transfer ended with %v; want an error that names the disk", err)
 		}
-		must(t, r.read(t.Context(), r.followers[0]))
+		must.OK(t, r.read(t.Context(), r.followers[0]))
 	})
 }

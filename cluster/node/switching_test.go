@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/node/clustertest"
 	"meridian/crypto"
 	"meridian/store"
+	"meridian/store/storetest/must"
 )
 
 // addBadVersion adds a key version whose material cannot be unwrapped. It leaves the second half of the rotation,
@@ -19,13 +20,13 @@ import (
 func addBadVersion(ctx context.Context, t *testing.T, n *node.Node, key crypto.KeyID) crypto.VersionID {
 	t.Helper()
 	primary, err := primaryOn(ctx, n, key)
-	must(t, err)
+	must.OK(t, err)
 	place := crypto.MaterialBinding(regionName, key, crypto.NewVersionID(), crypto.AlgorithmXAES256GCM)
 	wrapped, err := clustertest.NewVersion(n, place)
-	must(t, err)
+	must.OK(t, err)
 	wrapped[len(wrapped)-1] ^= 1
 	command := keys.AddVersion(&store.Key{PrimaryVersion: primary}, keys.NewVersion{Place: place, Wrapped: wrapped})
-	must(t, clustertest.ResultError(n.Propose(ctx, command)))
+	must.OK(t, clustertest.ResultError(n.Propose(ctx, command)))
 	return place.VersionID
 }
 
@@ -43,20 +44,20 @@ func TestBadMaterialIsReplaced(t *testing.T) {
 		for i := range keys {
 			var err error
 			keys[i], err = clustertest.CreateKey(ctx, n, regionName)
-			must(t, err)
+			must.OK(t, err)
 			primaries[i], err = primaryOn(ctx, n, keys[i])
-			must(t, err)
+			must.OK(t, err)
 		}
 		used, disabled := keys[0], keys[1]
 		bad, badOfDisabled := addBadVersion(ctx, t, n, used), addBadVersion(ctx, t, n, disabled)
-		must(t, clustertest.ResultError(n.Propose(ctx, clustertest.Disable(disabled))))
+		must.OK(t, clustertest.ResultError(n.Propose(ctx, clustertest.Disable(disabled))))
 		waitFor(t, func() bool { return gather(t, registry)["meridian_cluster_versions_waiting"] == 2 })
 		if now, err := primaryOn(ctx, n, used); err != nil || now != primaries[0] {
 			t.Errorf("primary version %s, %v; want %s", now, err, primaries[0])
 		}
 
 		isReplaced := func(key crypto.KeyID, bad crypto.VersionID) (replaced bool) {
-			must(t, n.Read(ctx, func(v *store.View) error {
+			must.OK(t, n.Read(ctx, func(v *store.View) error {
 				k, err := v.Key(key)
 				if err != nil {
 					return err
@@ -83,9 +84,9 @@ func TestBadMaterialIsReplaced(t *testing.T) {
 		// Each rotation takes another run of the leader's background job, which also retries the bad version.
 		for range 2 {
 			good, err := clustertest.CreateKey(ctx, n, regionName)
-			must(t, err)
+			must.OK(t, err)
 			version, err := addVersion(ctx, n, good)
-			must(t, err)
+			must.OK(t, err)
 			waitFor(t, func() bool {
 				now, err := primaryOn(ctx, n, good)
 				return err == nil && now == version
@@ -100,7 +101,7 @@ func TestBadMaterialIsReplaced(t *testing.T) {
 		}
 
 		// Once that key is enabled, it gets a good version too.
-		must(t, clustertest.ResultError(n.Propose(ctx, clustertest.Enable(disabled))))
+		must.OK(t, clustertest.ResultError(n.Propose(ctx, clustertest.Enable(disabled))))
 		waitFor(t, func() bool { return isReplaced(disabled, badOfDisabled) })
 		waitFor(t, func() bool { return gather(t, registry)["meridian_cluster_versions_waiting"] == 0 })
 	})

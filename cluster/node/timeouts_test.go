@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"meridian/cluster/node/clustertest"
+	"meridian/store/storetest/must"
 )
 
 // The leader doubles Raft's timeouts, so that it sends half as many heartbeats. It restores them when it steps down, so
@@ -17,12 +18,12 @@ func TestOnlyTheLeaderHasLongTimeouts(t *testing.T) {
 		heartbeat := r.Config(0).Timing.Heartbeat
 		first, second := r.Node(r.Leader()), r.Node(r.Follower())
 		waitFor(t, func() bool { return first.Timeouts() == 2*heartbeat && second.Timeouts() == heartbeat })
-		must(t, first.TransferTo(t.Context(), second))
+		must.OK(t, first.TransferTo(t.Context(), second))
 		waitFor(t, func() bool { return first.Timeouts() == heartbeat && second.Timeouts() == 2*heartbeat })
 
 		// The leader now sends heartbeats half as often. It must still stay the leader of an idle region.
 		term, err := second.AwaitLeaderTerm(t.Context())
-		must(t, err)
+		must.OK(t, err)
 		time.Sleep(100 * heartbeat)
 		if term.Err() != nil {
 			t.Error("the leader of an idle region lost its term")
@@ -47,9 +48,9 @@ func TestFailedTransferTakesOneHeartbeatTimeout(t *testing.T) {
 		heartbeat := r.Config(0).Timing.Heartbeat
 		leader, follower := r.Node(r.Leader()), r.Follower()
 		key, err := clustertest.CreateKey(t.Context(), leader, regionName)
-		must(t, err)
+		must.OK(t, err)
 		r.Cut(follower)
-		must(t, clustertest.ResultError(leader.Propose(t.Context(), clustertest.Disable(key))))
+		must.OK(t, clustertest.ResultError(leader.Propose(t.Context(), clustertest.Disable(key))))
 		start := time.Now()
 		err = leader.TransferTo(t.Context(), r.Node(follower))
 		if took := time.Since(start); err == nil || took > heartbeat {
@@ -73,7 +74,7 @@ func TestAwaitLeaderTerm(t *testing.T) {
 		transferred := make(chan error, 1)
 		time.AfterFunc(time.Second, func() { transferred <- leader.TransferTo(t.Context(), follower) })
 		term, err := follower.AwaitLeaderTerm(within(t, time.Minute))
-		must(t, errors.Join(err, <-transferred))
+		must.OK(t, errors.Join(err, <-transferred))
 		if term != follower.LeaderTerm() {
 			t.Error("AwaitLeaderTerm and LeaderTerm return different terms")
 		}

@@ -13,6 +13,7 @@ import (
 	"meridian/store"
 	"meridian/store/seal"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // lateRoot is a root key whose second Unwrap fails. The first Unwrap only checks a newly generated keyring, and the
@@ -56,7 +57,7 @@ func TestTransportKeyOutlivesItsRotation(t *testing.T) {
 		// number of the newest version.
 		key := func(version uint32) (k *crypto.TransportKey, newest uint32) {
 			t.Helper()
-			must(t, n.Read(ctx, func(v *store.View) error {
+			must.OK(t, n.Read(ctx, func(v *store.View) error {
 				record, err := v.TransportKey(0)
 				if err != nil {
 					return err
@@ -70,15 +71,15 @@ func TestTransportKeyOutlivesItsRotation(t *testing.T) {
 		first, _ := key(1)
 		transfer := crypto.TransferContext{From: "cn-a", To: regionName, Version: 1, Purpose: crypto.CarriesTagKey}
 		message, err := first.Public().Seal(transfer, []byte("x"))
-		must(t, err)
+		must.OK(t, err)
 		for version := uint32(1); version < 4; version++ {
 			if _, got := key(0); got != version {
 				t.Fatalf("version %d; want %d", got, version)
 			}
 			command, err := n.NewTransportKey(version)
-			must(t, err)
+			must.OK(t, err)
 			body := &storepb.Command_AddTransportKey{AddTransportKey: command}
-			must(t, clustertest.ResultError(n.Propose(ctx, &storepb.Command{Body: body})))
+			must.OK(t, clustertest.ResultError(n.Propose(ctx, &storepb.Command{Body: body})))
 		}
 		if plaintext, err := first.Open(transfer, message); err != nil || string(plaintext) != "x" {
 			t.Errorf("after the rotations, the first key decrypts to %q, %v; want x", plaintext, err)

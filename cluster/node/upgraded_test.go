@@ -21,6 +21,7 @@ import (
 	"meridian/store"
 	"meridian/store/seal"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // messageLog is a slog.Handler that keeps each record's message and attributes as one line.
@@ -57,7 +58,7 @@ func startFirstRelease(t *testing.T, free *atomic.Uint64, log slog.Handler) *clu
 	dir := t.TempDir()
 	clustertest.Decompress(t, filepath.Join("..", "..", "testdata", "v0.1.0", "regions", "cn-local-1"), dir)
 	root, err := seal.OpenFile(filepath.Join(dir, "root.key"))
-	must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { root.Close() })
 	options := clustertest.Options{Nodes: 1, Region: "cn-local-1", Prefix: "cn-local-1-n", Log: log}
 	options.Configure = func(_ int, c *node.Config) {
@@ -68,8 +69,8 @@ func startFirstRelease(t *testing.T, free *atomic.Uint64, log slog.Handler) *clu
 		c.Disk.Free = func(string) (uint64, error) { return free.Load(), nil }
 	}
 	r := clustertest.Prepare(t, options)
-	must(t, os.CopyFS(r.Dir(0), os.DirFS(filepath.Join(dir, "data", "cn-local-1-n1"))))
-	must(t, r.Start(0))
+	must.OK(t, os.CopyFS(r.Dir(0), os.DirFS(filepath.Join(dir, "data", "cn-local-1-n1"))))
+	must.OK(t, r.Start(0))
 	return r
 }
 
@@ -85,8 +86,8 @@ func TestOldRegionRisesToTheFloor(t *testing.T) {
 			if got := r.Node(0).Status().FeatureLevel; got != store.FloorLevel {
 				t.Fatalf("after two seconds the level is %d; want %d", got, store.FloorLevel)
 			}
-			must(t, r.Stop(0))
-			must(t, r.Start(0))
+			must.OK(t, r.Stop(0))
+			must.OK(t, r.Start(0))
 			time.Sleep(3 * time.Second)
 			if got := strings.Count(log.String(), "raised the region's feature level"); got != 1 {
 				t.Errorf("the raise was logged %d times; want once:\n%s", got, log)
@@ -109,7 +110,7 @@ func TestWriteRaisesAnOldRegionToTheFloor(t *testing.T) {
 		}
 		user := &storepb.SetUser{Name: "ann", User: &storepb.User{Id: "1", Name: "ann"}, Limit: 1}
 		command := &storepb.Command{Body: &storepb.Command_SetUser{SetUser: user}}
-		must(t, clustertest.ResultError(n.Propose(t.Context(), command)))
+		must.OK(t, clustertest.ResultError(n.Propose(t.Context(), command)))
 		if got := n.Status().FeatureLevel; got != store.FloorLevel {
 			t.Errorf("after the write the level is %d; want %d", got, store.FloorLevel)
 		}
@@ -128,7 +129,7 @@ func TestOldRegionOnAFullDiskIsReady(t *testing.T) {
 		if got := n.Status().FeatureLevel; got != store.FirstFeatureLevel {
 			t.Errorf("the level is %d; want 1", got)
 		}
-		must(t, n.Ready(t.Context()))
+		must.OK(t, n.Ready(t.Context()))
 		free.Store(1 << 30)
 		waitFor(t, func() bool { return n.Status().FeatureLevel == store.FloorLevel })
 	})

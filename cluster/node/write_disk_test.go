@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/node"
 	"meridian/cluster/node/clustertest"
 	"meridian/cluster/node/nodeerr"
+	"meridian/store/storetest/must"
 )
 
 // disks simulates for each node whether its disk is nearly full.
@@ -35,7 +36,7 @@ func TestWritesNeedAMajorityWithSpace(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{Configure: low.configure})
 		ctx := within(t, time.Minute)
 		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-		must(t, err)
+		must.OK(t, err)
 		leader := r.Leader()
 		first, second := (leader+1)%3, (leader+2)%3
 		set := func(i int, full bool) {
@@ -55,14 +56,14 @@ func TestWritesNeedAMajorityWithSpace(t *testing.T) {
 			if !errors.As(err, &full) || !errors.Is(err, node.ErrDiskFull) || name != "" && full.Node != name {
 				t.Errorf("node %d: %v, want a full disk at %q", i, err, name)
 			}
-			must(t, clustertest.ResultError(r.Node(i).Propose(ctx, clustertest.Disable(key))))
-			must(t, clustertest.ResultError(r.Node(i).Propose(ctx, schedule(key))))
-			must(t, clustertest.ResultError(r.Node(i).Propose(ctx, cancelDeletion(key))))
+			must.OK(t, clustertest.ResultError(r.Node(i).Propose(ctx, clustertest.Disable(key))))
+			must.OK(t, clustertest.ResultError(r.Node(i).Propose(ctx, schedule(key))))
+			must.OK(t, clustertest.ResultError(r.Node(i).Propose(ctx, cancelDeletion(key))))
 		}
 		set(first, true)
 		// Write for long enough that the leader learns of the full disk.
 		for until := time.Now().Add(500 * time.Millisecond); time.Now().Before(until); {
-			must(t, write(leader)) // two of three have space
+			must.OK(t, write(leader)) // two of three have space
 		}
 		set(second, true)
 		wantOnlyRevocations(leader, "")
@@ -81,7 +82,7 @@ func TestLeadershipGoesWhereThereIsSpace(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{Configure: low.configure})
 		ctx := within(t, time.Minute)
 		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-		must(t, err)
+		must.OK(t, err)
 		leader := r.Leader()
 		low[leader].Store(true)
 		// The node gives up its leadership only after two measurements in a row show a nearly full disk.
@@ -126,7 +127,7 @@ func TestRevocationsAreRefusedBeforeTheyCostTheQuorum(t *testing.T) {
 					t.Errorf("with %v bytes free, node %d returned %v; want it accepted: %v",
 						step.free, i, err, step.accepted)
 				}
-				must(t, r.read(t.Context(), i))
+				must.OK(t, r.read(t.Context(), i))
 			}
 		}
 	})
@@ -143,13 +144,13 @@ func TestHeadroomTakesRevocationsOnAFullDisk(t *testing.T) {
 		})
 		for _, name := range []string{"raft.db", "state.db"} {
 			file, err := os.OpenFile(filepath.Join(r.Dir(0), name), os.O_RDWR, 0)
-			must(t, err)
+			must.OK(t, err)
 			defer file.Close()
 			if errors.Is(disk.AllocateRange(file, 0, 1), errors.ErrUnsupported) {
 				t.Skip("the file system cannot allocate space in advance")
 			}
 			info, err := file.Stat()
-			must(t, err)
+			must.OK(t, err)
 			if got := disk.AllocatedBytes(info); got < 16<<20 {
 				t.Errorf("%s occupies %d bytes; want at least 16 MiB", name, got)
 			}
@@ -159,6 +160,6 @@ func TestHeadroomTakesRevocationsOnAFullDisk(t *testing.T) {
 		if err := r.write(t.Context(), 0, "x"); !errors.Is(err, node.ErrDiskFull) {
 			t.Errorf("an ordinary write returned %v; want ErrDiskFull", err)
 		}
-		must(t, clustertest.ResultError(r.Node(0).Propose(t.Context(), clustertest.Disable(r.key))))
+		must.OK(t, clustertest.ResultError(r.Node(0).Propose(t.Context(), clustertest.Disable(r.key))))
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 func createAlias(name string, key crypto.KeyID) *storepb.Command {
@@ -232,7 +233,7 @@ func TestLostQuorum(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{Configure: func(_ int, c *node.Config) { c.Timing.Hold = hold }})
 		ctx := within(t, time.Minute)
 		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-		must(t, err)
+		must.OK(t, err)
 		leader := r.Leader()
 		n := r.Node(leader)
 		command := clustertest.Disable(key)
@@ -330,12 +331,12 @@ func TestNearlyFullDiskAcceptsOnlyWritesThatRevokeOrProtect(t *testing.T) {
 			t.Fatal(err)
 		}
 		imported, err := clustertest.ImportKey(ctx, r.Node(0), regionName, time.Time{})
-		must(t, err)
+		must.OK(t, err)
 		setUser := func(c *storepb.SetUser) (*storepb.Result, error) {
 			return r.Node(0).Propose(ctx, &storepb.Command{Body: &storepb.Command_SetUser{SetUser: c}})
 		}
 		made, err := setUser(&storepb.SetUser{Name: "ann", User: &storepb.User{Id: "1", Name: "ann"}, Limit: 1})
-		must(t, clustertest.ResultError(made, err))
+		must.OK(t, clustertest.ResultError(made, err))
 		free.Store(40 << 20)
 		// Restart the node, so that it measures the free space immediately.
 		if err := r.Stop(0); err != nil {
@@ -396,16 +397,16 @@ func TestDiskNearlyFullDestroysNothing(t *testing.T) {
 		}})
 		ctx := within(t, 60*time.Second)
 		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-		must(t, err)
-		must(t, clustertest.ResultError(r.Node(0).Propose(ctx, schedule(key))))
+		must.OK(t, err)
+		must.OK(t, clustertest.ResultError(r.Node(0).Propose(ctx, schedule(key))))
 		imported, err := clustertest.ImportKey(ctx, r.Node(0), regionName, time.Now().Add(7*24*time.Hour))
-		must(t, err)
+		must.OK(t, err)
 		// restart sets the free space, and restarts the node so that it measures that space immediately.
 		restart := func(left uint64) {
 			t.Helper()
-			must(t, r.Stop(0))
+			must.OK(t, r.Stop(0))
 			free.Store(left)
-			must(t, r.Start(0))
+			must.OK(t, r.Start(0))
 			r.WaitReady()
 		}
 		keyExists := func() bool {

@@ -8,6 +8,7 @@ import (
 	"meridian/crypto"
 	"meridian/store/replica"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 func TestAddRejectsKeyThatHasTheMaximumOfRegions(t *testing.T) {
@@ -15,7 +16,7 @@ func TestAddRejectsKeyThatHasTheMaximumOfRegions(t *testing.T) {
 		id := a.newKey(symmetric)
 		// Together with the primary region, these replicas reach the limit.
 		for i := range replica.MaxRegions - 1 {
-			other := &region{name: fmt.Sprint("other", i), transportKey: must(crypto.GenerateTransportKey())}
+			other := &region{name: fmt.Sprint("other", i), transportKey: must.Get(crypto.GenerateTransportKey())}
 			a.linkTo(other, nil)
 			a.mustApply(&storepb.AddReplica{KeyId: id[:], Region: other.name})
 		}
@@ -49,7 +50,7 @@ func TestAddChangesNothingIfItsDryRunFails(t *testing.T) {
 func TestAddRejectsCopyThatAnImportWouldEnable(t *testing.T) {
 	withLinkedRegions(t, func(w *world, a, b *region) {
 		id := a.newKey(imported, b, w.addIdleRegion("c"))
-		must(a.Remove(a.ctx, id, "b", a.Propose))
+		must.Get(a.Remove(a.ctx, id, "b", a.Propose))
 		b.mustApply(&storepb.DeleteKeyMaterial{KeyId: id[:]})
 		a.mustApply(&storepb.DisableKey{KeyId: id[:]})
 

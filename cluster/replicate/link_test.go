@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"meridian/crypto"
+	"meridian/store/storetest/must"
 )
 
 // To link two regions, region a sends region b an invitation. It holds their shared secret, encrypted to the public
@@ -18,7 +19,7 @@ func TestLinkRejectsSecretOfTheWrongLength(t *testing.T) {
 				Peer:             "a",
 				TransportKey:     a.transportKey.Public(),
 				TransportVersion: 1,
-				Invitation:       must(b.transportKey.Public().Seal(transfer, secret)),
+				Invitation:       must.Get(b.transportKey.Public().Seal(transfer, secret)),
 			}
 			_, err := b.Link(b.ctx, request, b.Propose)
 			return err

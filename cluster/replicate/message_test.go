@@ -18,6 +18,7 @@ import (
 	"meridian/store"
 	"meridian/store/replica"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // withLinkedRegions runs a test with two linked regions whose background replication is stopped.
@@ -60,16 +61,16 @@ func (r *region) requestFor(shares ...*storepb.KeyShare) *storepb.SyncRequest {
 
 func (r *region) sealFromA(material *storepb.SyncMaterial) []byte {
 	transfer := crypto.TransferContext{From: "a", To: r.name, Version: 1, Purpose: crypto.CarriesKeyMaterial}
-	return must(r.transportKey.Public().Seal(transfer, must(proto.Marshal(material))))
+	return must.Get(r.transportKey.Public().Seal(transfer, must.Get(proto.Marshal(material))))
 }
 
 func (r *region) receiveFromA(request *storepb.SyncRequest) error {
-	_, err := r.Receive(r.ctx, "a", crypto.Secret("secret"), must(proto.Marshal(request)), r.proposeAtOnce)
+	_, err := r.Receive(r.ctx, "a", crypto.Secret("secret"), must.Get(proto.Marshal(request)), r.proposeAtOnce)
 	return err
 }
 
 func (r *region) totals() store.Totals {
-	return must(store.FromView(r.store, func(v *store.View) (store.Totals, error) { return v.Totals(), nil }))
+	return must.Get(store.FromView(r.store, func(v *store.View) (store.Totals, error) { return v.Totals(), nil }))
 }
 
 func addUnknownField(m proto.Message) {
@@ -190,12 +191,12 @@ func TestForgedResponseIsNoAcknowledgement(t *testing.T) {
 			}}}
 		}
 		sign := func(secret crypto.Secret, challenge []byte, response proto.Message) Reply {
-			encoded := must(proto.Marshal(response))
+			encoded := must.Get(proto.Marshal(response))
 			return Reply{encoded, responseMAC(secret, challenge, encoded)}
 		}
 		earlier := w.takeSent()[0].decoded().Challenge
 		forgeries := map[string]func(message) Reply{
-			"no MAC":          func(m message) Reply { return Reply{Response: must(proto.Marshal(agree(m)))} },
+			"no MAC":          func(m message) Reply { return Reply{Response: must.Get(proto.Marshal(agree(m)))} },
 			"another secret":  func(m message) Reply { return sign(randomID(), m.decoded().Challenge, agree(m)) },
 			"another request": func(m message) Reply { return sign(m.secret, earlier, agree(m)) },
 			"no report": func(m message) Reply {
@@ -203,7 +204,7 @@ func TestForgedResponseIsNoAcknowledgement(t *testing.T) {
 			},
 			"altered": func(m message) Reply {
 				reply := sign(m.secret, m.decoded().Challenge, &storepb.SyncResponse{Keys: []*storepb.KeyReport{{}}})
-				reply.Response = must(proto.Marshal(agree(m)))
+				reply.Response = must.Get(proto.Marshal(agree(m)))
 				return reply
 			},
 			"unknown field": func(m message) Reply {
@@ -214,10 +215,10 @@ func TestForgedResponseIsNoAcknowledgement(t *testing.T) {
 		}
 		for name, forge := range forgeries {
 			w.setIntercept(func(m message) (Reply, error) { return forge(m), nil })
-			must(a.changeEverywhere(k, enable))
+			must.Get(a.changeEverywhere(k, enable))
 			_, err := a.rotate(k)
 			w.requireIncomplete(err, "forged or malformed")
-			results := must(a.changeEverywhere(k, disable))
+			results := must.Get(a.changeEverywhere(k, disable))
 			w.require(results == "b unknown", "%s: the results of the global change are %q, want b unknown", name, results)
 		}
 	})
@@ -259,7 +260,7 @@ func TestKeysAreSentInBatches(t *testing.T) {
 // addVersions adds count versions to a key that has no replicas.
 func (r *region) addVersions(id crypto.KeyID, count int) {
 	for range count {
-		k := must(store.FromView(r.store, func(v *store.View) (*store.Key, error) { return v.Key(id) }))
+		k := must.Get(store.FromView(r.store, func(v *store.View) (*store.Key, error) { return v.Key(id) }))
 		added := r.addVersionCommand(k, symmetric).GetAddKeyVersion()
 		r.mustApply(added)
 		r.mustApply(&storepb.SwitchPrimary{KeyId: id[:], VersionId: added.VersionId})
@@ -297,7 +298,7 @@ func TestShareSizeLimit(t *testing.T) {
 		for _, size := range []int{MaxShareBytes, MaxShareBytes + 1, MaxShareBytes} {
 			tracked := a.createKey(symmetric)
 			a.mustApply(&storepb.AddReplica{KeyId: tracked.id[:], Region: "b"})
-			k := must(a.snapshotOf(a.ctx, tracked.id))
+			k := must.Get(a.snapshotOf(a.ctx, tracked.id))
 			for proto.Size(k.share) < size {
 				name := fmt.Sprintf("alias/%d-%d-%s", len(keys), len(k.share.Aliases), strings.Repeat("x", 50))
 				k.share.Aliases = append(k.share.Aliases, &storepb.SharedAlias{Name: name})
@@ -324,7 +325,7 @@ func TestOneBadKeyDoesNotBlockOthers(t *testing.T) {
 			version := crypto.NewVersionID()
 			wrapped := []byte("damaged")
 			if material != nil {
-				wrapped = must(a.Wrap(crypto.MaterialBinding("a", id, version, symmetric.algorithm()), material))
+				wrapped = must.Get(a.Wrap(crypto.MaterialBinding("a", id, version, symmetric.algorithm()), material))
 			}
 			a.mustApply(&storepb.CreateKey{KeyId: id[:], VersionId: version[:], Algorithm: 1, Wrapped: wrapped})
 			a.mustApply(&storepb.AddReplica{KeyId: id[:], Region: "b"})
@@ -346,7 +347,7 @@ func TestRegionThatHangsDoesNotFailOthers(t *testing.T) {
 		other := s.a.createKey(symmetric)
 		s.ok(s.a.addReplica(other, s.c))
 		s.a.depose()
-		version := must(s.a.startRotation(s.k))
+		version := must.Get(s.a.startRotation(s.k))
 		synctest.Wait()
 		s.a.cfg.Transport = hangingTransport{s.a.cfg.Transport, "c"}
 		s.a.elect()
@@ -398,7 +399,7 @@ func FuzzDecodeRequest(f *testing.F) {
 		Initial: &storepb.InitialProperties{CreatedMs: now, MaterialExpiresMs: now + 1, Disabled: true},
 	}
 	encode := func(shares ...*storepb.KeyShare) []byte {
-		return must(proto.Marshal(&storepb.SyncRequest{Challenge: id(9), Keys: shares, Confirm: true}))
+		return must.Get(proto.Marshal(&storepb.SyncRequest{Challenge: id(9), Keys: shares, Confirm: true}))
 	}
 	f.Add(encode(plain, external), encode(deleted))
 	f.Add(encode(deleted), encode(deleted, external))

@@ -7,6 +7,7 @@ import (
 
 	"meridian/cluster/keys"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // Two regions are paired. Region a is the key's home region, the only one that may change the key. So region b must
@@ -143,7 +144,7 @@ func TestPromoteRejectsRegionThatIsOneRevisionBehind(t *testing.T) {
 				report := &storepb.KeyReport{
 					State:         storepb.KeyState_ENABLED,
 					PrimaryRegion: "a",
-					Revision:      must(b.snapshotOf(b.ctx, id)).Replication.Revision,
+					Revision:      must.Get(b.snapshotOf(b.ctx, id)).Replication.Revision,
 					Versions:      1,
 					SenderRemoved: test.isRemoved,
 				}

@@ -11,6 +11,7 @@ import (
 	"meridian/store"
 	"meridian/store/policy"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // listContents lists the objects that the region would replicate if it were paired with the given region. It discards
@@ -98,7 +99,7 @@ func TestDecodeContents(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			_, err := DecodeContents(must(proto.Marshal(test.page)))
+			_, err := DecodeContents(must.Get(proto.Marshal(test.page)))
 			wantError(t, err, test.want)
 		})
 	}

@@ -6,6 +6,7 @@ import (
 
 	"meridian/cluster/protocol"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // In a failback, a load balancer moves traffic from region b back to its partner, region a. CheckFailback allows that
@@ -22,7 +23,7 @@ func TestCheckFailback(t *testing.T) {
 	leaveUnsent := func(in, a *region, age time.Duration) {
 		in.newKey(symmetric)
 		time.Sleep(age)
-		check(a.CheckPartner(a.ctx))
+		must.Do(a.CheckPartner(a.ctx))
 	}
 	tests := []struct {
 		name   string
@@ -41,7 +42,7 @@ func TestCheckFailback(t *testing.T) {
 		{"a transfer has arrived in part", func(a, b *region) {
 			b.newKey(symmetric)
 			b.newKey(symmetric)
-			must(b.callPartner(b.ctx, pairCall{changes: true, maxChanges: 1}))
+			must.Get(b.callPartner(b.ctx, pairCall{changes: true, maxChanges: 1}))
 		}, catchingUp},
 		{"the partner awaits the rest of a transfer", func(a, _ *region) {
 			a.changeMemory(func(m *partnerMemory) { m.report.AwaitsComplete = true })

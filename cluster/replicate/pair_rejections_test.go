@@ -10,6 +10,7 @@ import (
 	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -26,7 +27,7 @@ func TestRejectedChangeKeepsItsAgeWhenTheObjectChangesAgain(t *testing.T) {
 		a.sendChanges()
 
 		var problems []protocol.PairProblem
-		check(a.withView(func(v *store.View) (err error) {
+		must.Do(a.withView(func(v *store.View) (err error) {
 			problems, err = a.RejectedChanges(v)
 			return err
 		}))

@@ -16,6 +16,7 @@ import (
 	"meridian/store"
 	"meridian/store/replica"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -44,12 +45,12 @@ func TestWriteDoesNotWaitForAPartnerThatIsAway(t *testing.T) {
 				items := []*storepb.PairItem{store.KeyItem(a.newKey(symmetric))}
 				test.leave(a)
 				w.takeSent()
-				pendingIn := must(a.Deliver(a.ctx, items))
+				pendingIn := must.Get(a.Deliver(a.ctx, items))
 				w.require(pendingIn == "b", "the change is pending in %q, want b", pendingIn)
 				w.wantNothingSent()
 
 				test.comeBack(a)
-				pendingIn = must(a.Deliver(a.ctx, items))
+				pendingIn = must.Get(a.Deliver(a.ctx, items))
 				w.require(pendingIn == "", "the change is pending in %q, want it delivered", pendingIn)
 				b.wantKeys(1)
 			})
@@ -130,12 +131,12 @@ func TestRequestMayBeSupersededOnlyIfTheCursorHasPassedItsEnd(t *testing.T) {
 
 // corruptText changes one byte of each copy of a text in the first MiB of a file.
 func corruptText(path, text string) {
-	f := must(os.OpenFile(path, os.O_RDWR, 0))
-	defer func() { check(f.Close()) }()
-	content := must(io.ReadAll(io.LimitReader(f, 1<<20)))
+	f := must.Get(os.OpenFile(path, os.O_RDWR, 0))
+	defer func() { must.Do(f.Close()) }()
+	content := must.Get(io.ReadAll(io.LimitReader(f, 1<<20)))
 	for i := range content {
 		if bytes.HasPrefix(content[i:], []byte(text)) {
-			must(f.WriteAt([]byte{^content[i]}, int64(i)))
+			must.Get(f.WriteAt([]byte{^content[i]}, int64(i)))
 		}
 	}
 }
@@ -157,7 +158,7 @@ func TestCorruptChangeIsLeftOutOnlyAfterAReportOfThePartner(t *testing.T) {
 		wantError(w.t, err, store.ErrCorrupt.Error()+": the key "+id.String()+" cannot be sent")
 		w.wantNothingSent()
 
-		must(a.callPartner(a.ctx, pairCall{}))
+		must.Get(a.callPartner(a.ctx, pairCall{}))
 		x, err := a.callPartner(a.ctx, pairCall{changes: true})
 		w.ok(err)
 		w.require(x.rejected.has(store.KeyItem(id)), "the request leaves out %v, want the corrupt key", x.rejected)
@@ -203,7 +204,7 @@ func TestRetryOfProblemsStopsAtAFailedRequest(t *testing.T) {
 			withPair(t, func(w *world, a, b *region) {
 				retry := func() (hasProgressed bool) {
 					syncer := a.NewPairSyncer()
-					return syncer.retry(a.ctx, must(syncer.read(a.ctx)))
+					return syncer.retry(a.ctx, must.Get(syncer.read(a.ctx)))
 				}
 				b.setLimits(1, 0, 0) // Region b now allows only one key, but any number of versions and aliases.
 				a.newKey(symmetric)
@@ -236,7 +237,7 @@ func TestResponseEndsThePauseAfterATimeout(t *testing.T) {
 		a.changeMemory(func(m *partnerMemory) { m.remember(p, exchangeWith(nil), context.DeadlineExceeded, a.now()) })
 		wantError(w.t, a.checkPartnerResponds(p), errPartnerAway.Error())
 
-		must(a.callPartner(a.ctx, pairCall{}))
+		must.Get(a.callPartner(a.ctx, pairCall{}))
 		wantError(w.t, a.checkPartnerResponds(p), "")
 	})
 }
@@ -292,7 +293,7 @@ func TestRevocationIsSentAheadOfABacklogOnce(t *testing.T) {
 		a.cfg.MaxPairChanges = 1
 		for i, want := range []int{1, 0, 0} {
 			w.takeSent()
-			must(a.callPartner(a.ctx, pairCall{changes: true}))
+			must.Get(a.callPartner(a.ctx, pairCall{changes: true}))
 			got := revocationsIn(w.takeSent())
 			w.require(got == want, "%d revocations went ahead of request %d, want %d", got, i+1, want)
 		}
@@ -312,7 +313,7 @@ func TestRevocationIsSentAloneAfterAFailedRequest(t *testing.T) {
 			_, err := a.callPartner(a.ctx, pairCall{changes: true})
 			wantError(w.t, err, errReset.Error())
 		}
-		state := must(b.snapshotOf(b.ctx, id)).State
+		state := must.Get(b.snapshotOf(b.ctx, id)).State
 		w.require(state == store.Disabled, "the key in b is %s, want Disabled", state)
 	})
 }

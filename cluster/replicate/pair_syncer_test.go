@@ -10,12 +10,13 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
 // sendOnce lets the syncer send its next request, if one is due, and reports whether the partner has accepted it.
 func (r *region) sendOnce(syncer *PairSyncer) bool {
-	return syncer.send(r.ctx, must(syncer.read(r.ctx)))
+	return syncer.send(r.ctx, must.Get(syncer.read(r.ctx)))
 }
 
 // Region a has recorded that it is paired with region b, and has a key to send. Its leader must send nothing until
@@ -98,7 +99,7 @@ func TestPartnerIsAwayOnlyAfterATimeoutSinceItsLastResponse(t *testing.T) {
 		syncer := a.NewPairSyncer()
 		isAwayAfter := func(pause time.Duration) bool {
 			time.Sleep(pause)
-			must(syncer.Step(a.ctx))
+			must.Get(syncer.Step(a.ctx))
 			return a.pairRecord().AwaySinceMs != 0
 		}
 		isAwayAfter(0)
@@ -115,15 +116,15 @@ func TestUnreachablePartnerStillLacksKeys(t *testing.T) {
 	tier.Slow(t)
 	withPair(t, func(w *world, a, b *region) {
 		a.exceedKeyLimitOf(b)
-		must(a.NewPairSyncer().Step(a.ctx))
+		must.Get(a.NewPairSyncer().Step(a.ctx))
 		w.require(a.pairRecord().PartnerLacksKeys, "the record does not say that the partner lacks keys")
 
 		a.changeMemory(func(m *partnerMemory) { m.report = nil })
 		w.failRequests(anyMessage)
 		syncer := a.NewPairSyncer()
-		must(syncer.Step(a.ctx))
+		must.Get(syncer.Step(a.ctx))
 		time.Sleep(AwayAfter)
-		must(syncer.Step(a.ctx))
+		must.Get(syncer.Step(a.ctx))
 		p := a.pairRecord()
 		w.require(p.AwaySinceMs != 0, "the partner is present, want it away")
 		w.require(p.PartnerLacksKeys, "in the outage, the record no longer says that the partner lacks keys")

@@ -12,6 +12,7 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // These tests show that disabling or deleting a key reaches its replicas even while other changes are stuck.
@@ -31,7 +32,7 @@ func (r *region) addKeys(count int, replica *region) (ids []crypto.KeyID) {
 }
 
 func (r *region) storedKey(id crypto.KeyID) *store.Key {
-	return must(store.FromView(r.store, func(v *store.View) (*store.Key, error) { return v.Key(id) }))
+	return must.Get(store.FromView(r.store, func(v *store.View) (*store.Key, error) { return v.Key(id) }))
 }
 
 // startGlobalChanges records, for each key, a change of its state that applies in all of the key's regions. The first
@@ -345,7 +346,7 @@ func TestGlobalChangeReachesAKeyWithTooManyVersions(t *testing.T) {
 		tracked := a.createKey(symmetric)
 		w.ok(a.addReplica(tracked, b))
 		a.startGlobalChanges(disable, tracked.id)
-		k := must(a.snapshotOf(a.ctx, tracked.id))
+		k := must.Get(a.snapshotOf(a.ctx, tracked.id))
 		k.share.Versions = append(k.share.Versions, newShare(5000).Versions...)
 		o := a.deliver(a.ctx, "b", []*snapshot{k}, modeConfirm)[0]
 		w.requireRejected(o.Err, "too many versions")

@@ -10,6 +10,7 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // A key is rotated before and after it gets replicas in regions b and c. All three regions must end up with its
@@ -32,7 +33,7 @@ func TestReplicasDecryptOldAndNewCiphertexts(t *testing.T) {
 }
 
 func (r *region) alias(name string) crypto.KeyID {
-	return must(store.FromView(r.store, func(v *store.View) (crypto.KeyID, error) { return v.Alias(name) }))
+	return must.Get(store.FromView(r.store, func(v *store.View) (crypto.KeyID, error) { return v.Alias(name) }))
 }
 
 // A replicated key goes through rotations, the removal of a replica and changes of state, and ends up disabled. Then
@@ -51,7 +52,7 @@ func TestMessagesAreReplayedAndReordered(t *testing.T) {
 		s.mustChangeEverywhere(s.a, disable, "b done")
 		s.a.depose()
 		for _, m := range slices.Backward(s.takeSent()) {
-			must(s.serve(m))
+			must.Get(s.serve(m))
 		}
 		s.a.elect()
 		s.requireConverged(s.k, s.a)
@@ -72,7 +73,7 @@ func TestReplayedRequestsDoNotMoveAnAliasBack(t *testing.T) {
 		s.a.mustApply(move)
 		time.Sleep(time.Second)
 		for _, m := range slices.Backward(s.takeSent()) {
-			must(s.serve(m))
+			must.Get(s.serve(m))
 			s.require(s.b.alias("alias/payments") == next.id, "the alias in b names the former key")
 		}
 	})
@@ -86,7 +87,7 @@ func TestImportedMaterialIsDeletedInReplica(t *testing.T) {
 		s.locked(func() { s.k.forget("b") })
 		s.b.mustApply(&storepb.DeleteKeyMaterial{KeyId: s.k.id[:]})
 		for _, m := range s.takeSent() {
-			must(s.serve(m))
+			must.Get(s.serve(m))
 		}
 		s.requireIncomplete(s.a.addReplica(s.k, s.b), "import it again")
 		s.mustChangeEverywhere(s.a, disable, "b done, c done")
@@ -105,8 +106,8 @@ func TestImportedMaterialIsDeletedInReplica(t *testing.T) {
 // signs its requests can be unwrapped only together with the real transport key.
 func TestNothingIsSentIfTheLinksTransportKeyWasReplaced(t *testing.T) {
 	schedule(t, allKinds, func(s *scene) {
-		trusted := store.FindTrustedRegion(must(store.FromView(s.a.store, (*store.View).TrustedRegions)), "b")
-		other := must(crypto.GenerateTransportKey()).Public().Bytes()
+		trusted := store.FindTrustedRegion(must.Get(store.FromView(s.a.store, (*store.View).TrustedRegions)), "b")
+		other := must.Get(crypto.GenerateTransportKey()).Public().Bytes()
 		link := &storepb.Link{TransportKey: other, TransportVersion: 1, Wrapped: bytes.Clone(trusted.Link.Wrapped)}
 		s.a.mustApply(&storepb.LinkRegion{Id: "b", Link: link})
 		s.requireRejected(s.a.addReplica(s.k, s.b), "does not open")
@@ -173,7 +174,7 @@ func TestAliasConflictChangesNothing(t *testing.T) {
 		s.b.mustApply(&storepb.CreateAlias{Name: "alias/payments", KeyId: unrelated.id[:]})
 		s.requireRejected(s.a.addReplica(s.k, s.b), "--keep-aliases")
 		s.require(s.a.key(s.k).Replication == nil && s.b.key(s.k) == nil, "a rejected call has changed a region")
-		must(s.a.Add(s.ctx, AddRequest{Key: s.k.id, Region: "b", KeepConflicts: true}, s.a.Propose))
+		must.Get(s.a.Add(s.ctx, AddRequest{Key: s.k.id, Region: "b", KeepConflicts: true}, s.a.Propose))
 		time.Sleep(time.Second)
 		s.require(s.b.alias("alias/payments") == unrelated.id, "the alias was moved")
 		s.requireProblem(s.a, "b", protocol.ReplicaAliasConflict, "alias/payments")

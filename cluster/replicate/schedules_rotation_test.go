@@ -7,6 +7,7 @@ import (
 
 	"meridian/cluster/protocol"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -56,7 +57,7 @@ func TestLeaderIsKilledAtEachStepOfRotation(t *testing.T) {
 		s.replicate(s.b, s.c)
 		for life := time.Duration(0); life < 2*PollInterval; life += 20 * time.Millisecond {
 			s.a.depose()
-			version := must(s.a.startRotation(s.k))
+			version := must.Get(s.a.startRotation(s.k))
 			s.cut(s.b)
 			s.a.elect()
 			time.Sleep(life)
@@ -101,14 +102,14 @@ func TestRotationSucceedsIfTheLeaderDeliversItsVersionFirst(t *testing.T) {
 	schedule(t, rotatingKinds, func(s *scene) {
 		s.replicate(s.b)
 		s.a.depose()
-		must(s.a.startRotation(s.k))
+		must.Get(s.a.startRotation(s.k))
 		s.locked(func() { s.b.lag = 2 * time.Second })
 		// The rotation's own request waits for a lagging node of region b. Meanwhile, deliver the version to that
 		// region as the background replication would.
 		s.running.Go(func() {
 			time.Sleep(time.Second)
 			s.locked(func() { s.b.lag = 0 })
-			s.a.deliver(s.ctx, "b", []*snapshot{must(s.a.snapshotOf(s.ctx, s.k.id))}, modeSync)
+			s.a.deliver(s.ctx, "b", []*snapshot{must.Get(s.a.snapshotOf(s.ctx, s.k.id))}, modeSync)
 		})
 		s.requireUse(true, s.mustRotate(s.a), s.a, s.b)
 	})
@@ -120,7 +121,7 @@ func TestLeaderWaitsForItsOwnSlowNode(t *testing.T) {
 	schedule(t, []keyKind{symmetric}, func(s *scene) {
 		s.replicate(s.b)
 		s.locked(func() { s.a.lag = 10 * time.Second })
-		v2 := must(s.a.startRotation(s.k))
+		v2 := must.Get(s.a.startRotation(s.k))
 		s.converge(s.a)
 		s.requireUse(true, v2, s.a, s.b)
 	})

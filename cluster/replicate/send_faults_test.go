@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"meridian/crypto"
+	"meridian/store/storetest/must"
 )
 
 // failingUnwrap is a Region that unwraps a secret only if the function in its field fault returns nil.
@@ -28,7 +29,7 @@ func TestFailedStepOfATransferSendsNoKeyMaterial(t *testing.T) {
 		withLinkedRegions(t, func(w *world, a, b *region) {
 			k := a.createKey(symmetric)
 			w.ok(a.addReplica(k, b))
-			must(a.startRotation(k))
+			must.Get(a.startRotation(k))
 			a.failEachStepOf(func() { _, _ = a.NewSyncer().Step(a.ctx) })
 		})
 	})

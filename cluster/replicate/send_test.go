@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // Region a reads a key's state in order to replicate the key to region b. Each case then changes something. Before
@@ -37,7 +38,7 @@ func TestMaterialIsSentOnlyIfTheKeyStillAllowsIt(t *testing.T) {
 			withLinkedRegions(t, func(w *world, a, _ *region) {
 				id := a.newKey(imported)
 				a.mustApply(&storepb.AddReplica{KeyId: id[:], Region: "b"})
-				k := must(a.snapshotOf(a.ctx, id))
+				k := must.Get(a.snapshotOf(a.ctx, id))
 				test.change(a, id[:])
 
 				outcome := a.ask(a.ctx, []string{"b"}, k, modeSync)[0]

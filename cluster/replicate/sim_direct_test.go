@@ -13,6 +13,7 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 var errReset = errors.New("connection reset")
@@ -29,7 +30,7 @@ func (r *region) newKey(kind keyKind, replicas ...*region) crypto.KeyID {
 	id := crypto.KeyID(randomID())
 	r.storeKey(id, kind)
 	for _, replica := range replicas {
-		check(r.add(AddRequest{Key: id, Region: replica.name}))
+		must.Do(r.add(AddRequest{Key: id, Region: replica.name}))
 	}
 	return id
 }
@@ -53,7 +54,7 @@ func (w *world) failRequests(matches func(message) bool) {
 
 // respondWith intercepts every replication request, and answers it with the given response and a valid MAC.
 func (w *world) respondWith(response *storepb.SyncResponse) {
-	encoded := must(proto.Marshal(response))
+	encoded := must.Get(proto.Marshal(response))
 	w.setIntercept(func(m message) (Reply, error) {
 		return Reply{encoded, responseMAC(m.secret, m.decoded().Challenge, encoded)}, nil
 	})

@@ -11,6 +11,7 @@ import (
 	"meridian/cluster/base/wait"
 	"meridian/crypto"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // attemptTimeout is how long the network lets a sender wait for a response.
@@ -42,7 +43,7 @@ type message struct {
 	request  []byte
 }
 
-func (m message) decoded() *storepb.SyncRequest { return must(DecodeRequest(m.request, m.from)) }
+func (m message) decoded() *storepb.SyncRequest { return must.Get(DecodeRequest(m.request, m.from)) }
 
 // endpoint is a region's Transport.
 type endpoint struct{ r *region }

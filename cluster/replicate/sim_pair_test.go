@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // withPair runs a test with two paired regions. They have replicated all their changes, and have fetched the settings
@@ -18,8 +19,8 @@ func withPair(t *testing.T, test func(w *world, a, b *region)) {
 		b.pairWith(a)
 		a.sendChanges()
 		b.sendChanges()
-		check(a.CheckPartner(a.ctx))
-		check(b.CheckPartner(b.ctx))
+		must.Do(a.CheckPartner(a.ctx))
+		must.Do(b.CheckPartner(b.ctx))
 		test(w, a, b)
 	})
 }
@@ -47,12 +48,12 @@ func (r *region) changePair(c *storepb.ChangePair) {
 	}
 }
 
-func (r *region) pairRecord() *storepb.Pair { return must(r.readPair(r.ctx)) }
+func (r *region) pairRecord() *storepb.Pair { return must.Get(r.readPair(r.ctx)) }
 
 // sendChanges sends the partner region all changes that it has not received yet.
 func (r *region) sendChanges() {
 	_, _, err := r.flush(r.ctx, true, nil)
-	check(err)
+	must.Do(err)
 }
 
 // exceedKeyLimitOf limits the partner region to one key, and sends it two. The partner stores the first key, and

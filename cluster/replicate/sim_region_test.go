@@ -21,6 +21,8 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
+	"meridian/store/storetest/testcmd"
 )
 
 // region is a simulated region with a real store and a real keyring. It models two nodes. The fast node applies a
@@ -73,9 +75,9 @@ func (w *world) newRegion(name string, ring *crypto.Keyring, transportKey *crypt
 		r.rng = w.newRand(fmt.Sprint("region", w.opened))
 		r.skew = w.skews[name]
 		path := filepath.Join(w.dir, fmt.Sprint(w.opened), "state.db")
-		r.store = must(store.Open(store.Config{Path: path, InitialMmapSize: 64 << 20}))
+		r.store = must.Get(store.Open(store.Config{Path: path, InitialMmapSize: 64 << 20}))
 	})
-	w.t.Cleanup(func() { check(r.store.Close()) })
+	w.t.Cleanup(func() { must.Do(r.store.Close()) })
 	r.ctx, r.stop = context.WithCancel(w.ctx)
 	r.Service = New(Config{
 		RegionID:       name,
@@ -91,16 +93,13 @@ func (w *world) newRegion(name string, ring *crypto.Keyring, transportKey *crypt
 
 // initialize writes the first commands of a new region into its empty store.
 func (r *region) initialize() {
-	r.mustApply(&storepb.InitRegion{
-		ClusterId:    randomID(),
-		DataEpoch:    randomID(),
-		Region:       r.name,
-		Account:      r.cfg.Account,
-		Keyrings:     []*storepb.WrappedKeyring{{Provider: "file", KeyId: "k1", Ciphertext: []byte("keyring")}},
-		Canary:       []byte("canary"),
-		FeatureLevel: store.FloorLevel,
-	})
-	wrapped := must(r.Wrap(store.TransportBinding(r.name, 1), must(r.transportKey.Marshal())))
+	initial := testcmd.InitRegion(store.FloorLevel).GetInitRegion()
+	initial.ClusterId = randomID()
+	initial.DataEpoch = randomID()
+	initial.Region = r.name
+	initial.Account = r.cfg.Account
+	r.mustApply(initial)
+	wrapped := must.Get(r.Wrap(store.TransportBinding(r.name, 1), must.Get(r.transportKey.Marshal())))
 	r.mustApply(&storepb.AddTransportKey{Public: r.transportKey.Public().Bytes(), Wrapped: wrapped})
 }
 
@@ -192,9 +191,9 @@ func (r *region) commit(c *storepb.Command) (*storepb.Result, nodeState) {
 	r.w.mu.Lock()
 	defer r.w.mu.Unlock()
 	c = &storepb.Command{Version: store.CommandVersion, Id: randomID(), StampUnixMs: r.now().UnixMilli(), Body: c.Body}
-	data := must(proto.Marshal(c))
+	data := must.Get(proto.Marshal(c))
 	r.largest = max(r.largest, len(data))
-	result := must(r.store.Apply([]store.Entry{{Index: r.fast.index + 1, Term: 1, Data: data}}))[0]
+	result := must.Get(r.store.Apply([]store.Entry{{Index: r.fast.index + 1, Term: 1, Data: data}}))[0]
 	if enables(c) {
 		r.w.enables++
 	}
@@ -216,7 +215,7 @@ func (r *region) release(state nodeState) {
 }
 
 func (r *region) readState() nodeState {
-	v := must(r.store.View())
+	v := must.Get(r.store.View())
 	defer v.Close()
 	state := nodeState{index: v.Index(), keys: map[crypto.KeyID]*keyState{}}
 	for _, tracked := range r.w.keys {
@@ -224,16 +223,16 @@ func (r *region) readState() nodeState {
 		if err == store.ErrKeyNotFound {
 			continue
 		}
-		check(err)
+		must.Do(err)
 		// If the store's cache returns the same pointer as before, the key is unchanged.
 		if old := r.fast.keys[k.ID]; old != nil && old.Key == k {
 			state.keys[k.ID] = old
 			continue
 		}
 		material := map[crypto.VersionID]string{}
-		for _, version := range must(v.Versions(k.ID)) {
+		for _, version := range must.Get(v.Versions(k.ID)) {
 			binding := crypto.MaterialBinding(r.name, k.ID, version.ID, version.Algorithm)
-			material[version.ID] = string(must(r.Keyring.Unwrap(binding, version.Wrapped)))
+			material[version.ID] = string(must.Get(r.Keyring.Unwrap(binding, version.Wrapped)))
 		}
 		state.keys[k.ID] = &keyState{k, material}
 	}
@@ -258,7 +257,7 @@ func (r *region) apply(body proto.Message) error {
 	return err
 }
 
-func (r *region) mustApply(body proto.Message) { check(r.apply(body)) }
+func (r *region) mustApply(body proto.Message) { must.Do(r.apply(body)) }
 
 func (r *region) proposeAtOnce(_ context.Context, c *storepb.Command) (*storepb.Result, error) {
 	result, state := r.commit(c)
@@ -328,15 +327,15 @@ func (r *region) status() Status {
 // backup returns a copy of the region's state.
 func (r *region) backup() []byte {
 	var copied bytes.Buffer
-	v := must(r.store.Snapshot())
+	v := must.Get(r.store.Snapshot())
 	defer v.Close()
-	check(v.Persist(&copied))
+	must.Do(v.Persist(&copied))
 	return copied.Bytes()
 }
 
 // revocations returns the region's revocation list, which it keeps beside its backups.
 func (r *region) revocations() []store.KeyRevocation {
-	return must(store.FromView(r.store, (*store.View).KeyRevocations))
+	return must.Get(store.FromView(r.store, (*store.View).KeyRevocations))
 }
 
 // restore replaces the region with one that starts from a backup, and applies the given revocations, if any. The new
@@ -345,9 +344,9 @@ func (r *region) revocations() []store.KeyRevocation {
 func (r *region) restore(backup []byte, list []store.KeyRevocation) *region {
 	w := r.w
 	restored := w.newRegion(r.name, r.Keyring, r.transportKey)
-	check(restored.store.Restore(bytes.NewReader(backup)))
+	must.Do(restored.store.Restore(bytes.NewReader(backup)))
 	index, _ := restored.store.Applied()
-	check(restored.store.ForceNewCluster(&store.NewClusterConfig{
+	must.Do(restored.store.ForceNewCluster(&store.NewClusterConfig{
 		DataEpoch:   randomID(),
 		Index:       index + 1,
 		Term:        1,

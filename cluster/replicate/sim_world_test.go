@@ -25,6 +25,7 @@ import (
 	"meridian/store/replica"
 	"meridian/store/storepb"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
 )
 
 // retryTime is long enough for a leader to retry a replication request twice. It is shorter than the interval at which
@@ -63,19 +64,6 @@ type world struct {
 type transfer struct {
 	to      string
 	version VersionRef
-}
-
-// check panics on an error that no simulated fault should cause. It cannot use t.Fatal, because it may run on any
-// goroutine.
-func check(err error) {
-	if err != nil {
-		panic(err)
-	}
-}
-
-func must[T any](value T, err error) T {
-	check(err)
-	return value
 }
 
 // simulate runs a test on a simulated clock and network, to which the test adds its regions. If the test fails,
@@ -125,9 +113,9 @@ func (w *world) logf(format string, args ...any) {
 
 // addRegion starts a region, and links it with all others.
 func (w *world) addRegion(name string) *region {
-	ring := must(crypto.GenerateKeyring())
+	ring := must.Get(crypto.GenerateKeyring())
 	w.t.Cleanup(ring.Close)
-	r := w.newRegion(name, ring, must(crypto.GenerateTransportKey()))
+	r := w.newRegion(name, ring, must.Get(crypto.GenerateTransportKey()))
 	r.initialize()
 	w.locked(func() { w.regions[name] = r })
 	r.linkAll()
@@ -165,7 +153,7 @@ func (r *region) linkTo(peer *region, invitation []byte) []byte {
 	pin := public.Fingerprint()
 	r.mustApply(&storepb.TrustRegion{Region: &storepb.TrustedRegion{Id: peer.name, TransportKey: pin[:]}, Limit: 16})
 	request := LinkRequest{Peer: peer.name, TransportKey: public, TransportVersion: 1, Invitation: invitation}
-	return must(r.Link(r.ctx, request, r.proposeAtOnce))
+	return must.Get(r.Link(r.ctx, request, r.proposeAtOnce))
 }
 
 // keyKind distinguishes the kinds of keys that replicate differently.
@@ -186,7 +174,7 @@ func (kind keyKind) algorithm() crypto.Algorithm {
 
 func (kind keyKind) newMaterial() crypto.Secret {
 	if kind == asymmetric {
-		return must(must(crypto.GenerateKey(kind.algorithm())).Marshal())
+		return must.Get(must.Get(crypto.GenerateKey(kind.algorithm())).Marshal())
 	}
 	return crypto.NewMaterial(kind.algorithm())
 }
@@ -207,10 +195,10 @@ func (r *region) storeKey(id crypto.KeyID, kind keyKind) {
 	version := crypto.NewVersionID()
 	if kind == imported {
 		r.mustApply(&storepb.CreateKey{KeyId: id[:], Origin: replica.OriginExternal})
-		check(r.importMaterial(id, version, kind.newMaterial()))
+		must.Do(r.importMaterial(id, version, kind.newMaterial()))
 		return
 	}
-	wrapped := must(r.Wrap(crypto.MaterialBinding(r.name, id, version, kind.algorithm()), kind.newMaterial()))
+	wrapped := must.Get(r.Wrap(crypto.MaterialBinding(r.name, id, version, kind.algorithm()), kind.newMaterial()))
 	c := &storepb.CreateKey{KeyId: id[:], VersionId: version[:], Algorithm: uint32(kind.algorithm()), Wrapped: wrapped}
 	if kind == asymmetric {
 		c.Spec = "EC_P256"
@@ -225,8 +213,8 @@ func (r *region) importMaterial(id crypto.KeyID, version crypto.VersionID, mater
 		KeyId:       id[:],
 		VersionId:   version[:],
 		Algorithm:   uint32(binding.Algorithm),
-		Wrapped:     must(r.Wrap(binding, material)),
-		Fingerprint: must(r.Fingerprint(binding, material)),
+		Wrapped:     must.Get(r.Wrap(binding, material)),
+		Fingerprint: must.Get(r.Fingerprint(binding, material)),
 	})
 }
 
@@ -314,7 +302,7 @@ func (r *region) promote(k *trackedKey, lost ...string) error {
 
 func (r *region) addVersionCommand(k *store.Key, kind keyKind) *storepb.Command {
 	binding := crypto.MaterialBinding(r.name, k.ID, crypto.NewVersionID(), kind.algorithm())
-	return keys.AddVersion(k, keys.NewVersion{Place: binding, Wrapped: must(r.Wrap(binding, kind.newMaterial()))})
+	return keys.AddVersion(k, keys.NewVersion{Place: binding, Wrapped: must.Get(r.Wrap(binding, kind.newMaterial()))})
 }
 
 // startRotation adds a key version, as automatic rotation does. The leader later makes it the primary version.
@@ -373,7 +361,7 @@ func (r *region) changeEverywhere(k *trackedKey, like *storepb.GiveOrder) (strin
 // destroyDue deletes a key if its waiting period is over, as the leader does, and reports whether it is gone.
 func (r *region) destroyDue(k *trackedKey) bool {
 	r.w.locked(func() { k.forget(r.name) })
-	must(r.proposeAtOnce(r.ctx, commandOf(&storepb.DestroyKeys{KeyIds: [][]byte{k.id[:]}})))
+	must.Get(r.proposeAtOnce(r.ctx, commandOf(&storepb.DestroyKeys{KeyIds: [][]byte{k.id[:]}})))
 	return r.key(k) == nil
 }
 

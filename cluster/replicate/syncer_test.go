@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -60,7 +61,7 @@ func TestStepStopsAtAFailedRead(t *testing.T) {
 
 // stepUntilIdle lets a syncer do all the work that is due.
 func (r *region) stepUntilIdle(syncer *Syncer) {
-	for must(syncer.Step(r.ctx)) {
+	for must.Get(syncer.Step(r.ctx)) {
 	}
 }
 
@@ -152,7 +153,7 @@ func TestStatusForgetsARemovedReplica(t *testing.T) {
 	withLinkedRegions(t, func(w *world, a, b *region) {
 		k := a.createKey(symmetric)
 		w.ok(a.addReplica(k, b))
-		must(a.startRotation(k))
+		must.Get(a.startRotation(k))
 		syncer := a.NewSyncer()
 		w.failRequests(anyMessage)
 		a.stepUntilIdle(syncer)
@@ -186,7 +187,7 @@ func TestFailedEndOfARotationIsRetried(t *testing.T) {
 	withLinkedRegions(t, func(w *world, a, b *region) {
 		k := a.createKey(symmetric)
 		w.ok(a.addReplica(k, b))
-		version := must(a.startRotation(k))
+		version := must.Get(a.startRotation(k))
 		syncer := a.NewSyncer()
 		a.cfg.Region = unwritableRegion{a}
 		_, err := syncer.Step(a.ctx)

@@ -14,20 +14,14 @@ import (
 
 	"meridian/store/storetest/damage"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func open(t *testing.T, path string, noFreelist bool) *bbolt.DB {
 	t.Helper()
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true, NoGrowSync: true, NoFreelistSync: noFreelist})
-	must(t, err)
+	must.OK(t, err)
 	return db
 }
 
@@ -63,15 +57,15 @@ func TestEveryFileThatBboltWritesIsValid(t *testing.T) {
 	for seed := range uint64(tier.Size(2, 20)) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		path := filepath.Join(memdir.New(t), "db")
-		must(t, open(t, path, false).Close())
+		must.OK(t, open(t, path, false).Close())
 		for round := range 60 {
 			if err := checkAll(t, path); err != nil {
 				t.Fatalf("seed %d, round %d: %v; want a valid file", seed, round, err)
 			}
 			db := open(t, path, r.IntN(2) == 0)
 			// Alternate between 15 transactions that mostly insert, and 15 that mostly delete.
-			must(t, db.Update(randomChanges(r, r.IntN(150), []float64{0.1, 1}[round/15%2])))
-			must(t, db.Close())
+			must.OK(t, db.Update(randomChanges(r, r.IntN(150), []float64{0.1, 1}[round/15%2])))
+			must.OK(t, db.Close())
 		}
 	}
 }
@@ -81,17 +75,17 @@ func TestEveryFileThatBboltWritesIsValid(t *testing.T) {
 func TestLongFreelistIsValid(t *testing.T) {
 	path := filepath.Join(memdir.New(t), "db")
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true, PageSize: 512})
-	must(t, err)
-	must(t, db.Update(func(tx *bbolt.Tx) error {
+	must.OK(t, err)
+	must.OK(t, db.Update(func(tx *bbolt.Tx) error {
 		b, err := tx.CreateBucket([]byte("b"))
 		if err != nil {
 			return err
 		}
 		return b.Put([]byte("k"), make([]byte, 512*longFreelist))
 	}))
-	must(t, db.Update(func(tx *bbolt.Tx) error { return tx.DeleteBucket([]byte("b")) }))
-	must(t, db.Close())
-	must(t, checkAll(t, path))
+	must.OK(t, db.Update(func(tx *bbolt.Tx) error { return tx.DeleteBucket([]byte("b")) }))
+	must.OK(t, db.Close())
+	must.OK(t, checkAll(t, path))
 }
 
 // The test corrupts one page of a file at a time. If this package's check does not notice, the corruption must be
@@ -103,11 +97,11 @@ func TestBboltAcceptsEveryDamagedFileThatPassesTheCheck(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		path := filepath.Join(memdir.New(t), "db")
 		db := open(t, path, noFreelist)
-		must(t, db.Update(randomChanges(r, 200, 0)))
-		must(t, db.Update(randomChanges(r, 10, 0.5)))
-		must(t, db.Close())
+		must.OK(t, db.Update(randomChanges(r, 200, 0)))
+		must.OK(t, db.Update(randomChanges(r, 10, 0.5)))
+		must.OK(t, db.Close())
 		good, err := os.ReadFile(path)
-		must(t, err)
+		must.OK(t, err)
 		found := 0
 		for d := range damage.Sweep(good, seed, tier.Size(4, 1)) {
 			damage.Replace(t, path, good)
@@ -122,15 +116,15 @@ func TestBboltAcceptsEveryDamagedFileThatPassesTheCheck(t *testing.T) {
 			// Make two commits, which rewrite both meta pages. That repairs any damage to their page headers, which is
 			// harmless, but which bbolt's own check would report.
 			for range 2 {
-				must(t, db.Update(randomChanges(r, 50, 0.5)))
+				must.OK(t, db.Update(randomChanges(r, 50, 0.5)))
 			}
-			must(t, db.View(func(tx *bbolt.Tx) error {
+			must.OK(t, db.View(func(tx *bbolt.Tx) error {
 				for err := range tx.Check() {
 					t.Errorf("%s: passed the check, but bbolt reports: %v", d.Name, err)
 				}
 				return nil
 			}))
-			must(t, db.Close())
+			must.OK(t, db.Close())
 		}
 		if found == 0 {
 			t.Errorf("seed %d: no damage was found", seed)
@@ -144,13 +138,13 @@ func TestBboltAcceptsEveryDamagedFileThatPassesTheCheck(t *testing.T) {
 func TestViewNeverTakesTheFreelistOfALaterCommit(t *testing.T) {
 	path := filepath.Join(memdir.New(t), "db")
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true, InitialMmapSize: 1 << 20})
-	must(t, err)
+	must.OK(t, err)
 	defer db.Close()
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
-	must(t, err)
+	must.OK(t, err)
 	defer file.Close()
 	tx, err := db.Begin(false)
-	must(t, err)
+	must.OK(t, err)
 	defer tx.Rollback()
 	want := PagesOf(tx).freelist
 	at := int64(tx.ID()%metaPages*db.Info().PageSize + headerBytes)
@@ -160,9 +154,9 @@ func TestViewNeverTakesTheFreelistOfALaterCommit(t *testing.T) {
 	var metas [2][metaBytes]byte
 	for i := range metas {
 		_, err := file.ReadAt(metas[i][:], at)
-		must(t, err)
+		must.OK(t, err)
 		for range metaPages {
-			must(t, db.Update(func(*bbolt.Tx) error { return nil }))
+			must.OK(t, db.Update(func(*bbolt.Tx) error { return nil }))
 		}
 	}
 	if pages := PagesOf(tx); pages.HasFreelist() || pages.Check(t.Context()) != nil {

@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
 )
 
 // tree is a file whose bucket "b" has one branch page above several leaves. Its pages are a copy that a test may
@@ -30,10 +31,10 @@ const treeRecords = 100
 
 func newTree(t *testing.T) *tree {
 	db := open(t, filepath.Join(memdir.New(t), "db"), false)
-	t.Cleanup(func() { must(t, db.Close()) })
-	must(t, db.Update(func(tx *bbolt.Tx) error {
+	t.Cleanup(func() { must.OK(t, db.Close()) })
+	must.OK(t, db.Update(func(tx *bbolt.Tx) error {
 		_, err := tx.CreateBucket([]byte("a"))
-		must(t, err)
+		must.OK(t, err)
 		b, err := tx.CreateBucket([]byte("b"))
 		for i := 0; i < treeRecords && err == nil; i++ {
 			err = b.Put(fmt.Appendf(nil, "%03d", i), make([]byte, os.Getpagesize()/32))
@@ -41,15 +42,15 @@ func newTree(t *testing.T) *tree {
 		return err
 	}))
 	tx, err := db.Begin(false)
-	must(t, err)
-	t.Cleanup(func() { must(t, tx.Rollback()) })
+	must.OK(t, err)
+	t.Cleanup(func() { must.OK(t, tx.Rollback()) })
 	tr := &tree{Pages: PagesOf(tx), tx: tx, bucket: tx.Bucket([]byte("b"))}
 	tr.data = bytes.Clone(tr.data)
 	tr.branch, err = tr.page(uint64(tr.bucket.Root()))
-	must(t, err)
+	must.OK(t, err)
 	for i := range tr.branch.count() {
 		leaf, err := tr.page(tr.branch.child(i))
-		must(t, err)
+		must.OK(t, err)
 		tr.leaves = append(tr.leaves, leaf)
 	}
 	return tr
@@ -121,7 +122,7 @@ func TestPageThatIsBothUsedAndFreeIsFound(t *testing.T) {
 	tr := newTree(t)
 	wantCorrupt(t, "the check of the intact file", tr.CheckBranches(), false)
 	free, err := tr.freelistPage()
-	must(t, err)
+	must.OK(t, err)
 	binary.NativeEndian.PutUint64(free[headerBytes:], tr.branch.child(2))
 	wantCorrupt(t, "CheckBranches", tr.CheckBranches(), true)
 }
@@ -129,11 +130,11 @@ func TestPageThatIsBothUsedAndFreeIsFound(t *testing.T) {
 func TestWalkOfOneBucketInACopyVisitsOnlyItsRecords(t *testing.T) {
 	var file bytes.Buffer
 	_, err := newTree(t).tx.WriteTo(&file)
-	must(t, err)
+	must.OK(t, err)
 	pages, err := ReadPages(io.NewSectionReader(bytes.NewReader(file.Bytes()), 0, int64(file.Len())))
-	must(t, err)
+	must.OK(t, err)
 	var got []string
-	must(t, pages.WalkBucket("b", func(bucket, key, _ []byte) error {
+	must.OK(t, pages.WalkBucket("b", func(bucket, key, _ []byte) error {
 		got = append(got, fmt.Sprintf("%s/%s", bucket, key))
 		return nil
 	}))

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
 )
 
 func TestUsedSizeFollowsEachCommit(t *testing.T) {
@@ -18,12 +19,12 @@ func TestUsedSizeFollowsEachCommit(t *testing.T) {
 	db := open(t, path, true)
 	defer db.Close()
 	file, err := os.Open(path)
-	must(t, err)
+	must.OK(t, err)
 	defer file.Close()
 	r := rand.New(rand.NewPCG(1, 0))
 	for range 10 {
-		must(t, db.Update(randomChanges(r, 100, 0.1)))
-		must(t, db.View(func(tx *bbolt.Tx) error {
+		must.OK(t, db.Update(randomChanges(r, 100, 0.1)))
+		must.OK(t, db.View(func(tx *bbolt.Tx) error {
 			got, err := UsedSize(file)
 			if got != tx.Size() {
 				t.Errorf("UsedSize returned %d; want %d", got, tx.Size())

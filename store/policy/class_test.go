@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -61,7 +62,7 @@ func TestSameStatementsApplyToAllResourcesOfAClass(t *testing.T) {
 func keyPolicyFor(user string) *Policy {
 	const format = `{"Version":"1","Statement":[{"Effect":"Allow","Action":"kms:*","Resource":"*",` +
 		`"Principal":{"RAM":"acs:ram::1:user/%s"}}]}`
-	p := must(parse("p", fmt.Sprintf(format, user), true))
+	p := must.Get(parse("p", fmt.Sprintf(format, user), true))
 	p.Bind("1", map[string]string{user: "id-" + user})
 	return p
 }
@@ -74,7 +75,7 @@ func TestStatementsOfOtherTenantsAreNotMatched(t *testing.T) {
 		{"Effect":"Allow","Action":"kms:*","Resource":"*","Condition":{"StringEquals":{"kms:tag/tenant":"N"}}}]}`
 	var c Comparer
 	for i := range 1000 {
-		p := must(parse("p", strings.ReplaceAll(format, "N", fmt.Sprint(i)), false))
+		p := must.Get(parse("p", strings.ReplaceAll(format, "N", fmt.Sprint(i)), false))
 		c.AddSubject(User{}, nil, []*Policy{p})
 	}
 	got := c.candidates.of(&Request{Resource: "acs:kms:r:1:key/7", Tags: map[string]string{"tenant": "9"}})

@@ -9,16 +9,10 @@ import (
 	"time"
 
 	"meridian/crypto"
+	"meridian/store/storetest/must"
 )
 
 const keyARN = "acs:kms:r1:1:key/k1"
-
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
 
 // document returns a policy with the given statements. They are written without braces, and with single quotes in place
 // of double quotes.
@@ -33,7 +27,7 @@ const (
 
 // userPolicies returns a list of one user policy, named "p", with the given statements.
 func userPolicies(statements ...string) []*Policy {
-	return []*Policy{must(Parse("p", document(statements...)))}
+	return []*Policy{must.Get(Parse("p", document(statements...)))}
 }
 
 // forPrincipals returns a Principal field to append to a statement.
@@ -132,7 +126,7 @@ func TestOperators(t *testing.T) {
 				if strings.HasPrefix(key, KeyTag) {
 					r.Tags = map[string]string{name: value}
 				} else {
-					r.Context = must(crypto.NewContext([]crypto.Pair{{Name: "a", Value: "b"}, {Name: name, Value: value}}))
+					r.Context = must.Get(crypto.NewContext([]crypto.Pair{{Name: "a", Value: "b"}, {Name: name, Value: value}}))
 				}
 				for operator, want := range map[string]bool{test.operator: matches, test.negated: !matches} {
 					if operator != "" && Allowed(r, userPolicies(allowAll+when(operator, key, test.values)), nil) != want {
@@ -178,7 +172,7 @@ func TestConditionsOnTheRequest(t *testing.T) {
 // boundKeyPolicy returns a key policy in account 1, with the names ann and bob bound to their user ids. It also returns
 // the principals of Deny statements that match no user.
 func boundKeyPolicy(statements ...string) (p *Policy, unmatched []string) {
-	p = must(ParseKey(document(statements...)))
+	p = must.Get(ParseKey(document(statements...)))
 	return p, p.Bind("1", map[string]string{"ann": "id-ann", "bob": "id-bob"})
 }
 
@@ -230,7 +224,7 @@ func TestKeyPolicyAllowsOnlyTheUserToWhomItWasBound(t *testing.T) {
 	if Allowed(decryptRequest(), userPolicies(denyAll), key) {
 		t.Error("the policy overrides a Deny in the user's own policy")
 	}
-	if Allowed(decryptRequest(), nil, must(ParseKey(document(statement)))) {
+	if Allowed(decryptRequest(), nil, must.Get(ParseKey(document(statement)))) {
 		t.Error("the policy allows ann before it is bound")
 	}
 	if names := key.Users("1"); !slices.Equal(names, []string{"ann", "bob"}) {
@@ -319,7 +313,7 @@ func TestEvaluationDoesNotAllocate(t *testing.T) {
 	key, _ := boundKeyPolicy(denyAll + forPrincipals("*") + when("StringNotLike", KeyContext+"at", `'20*Z'`))
 	r := decryptRequest()
 	r.Tags = map[string]string{"team": "blue", "n": "1"}
-	r.Context = must(crypto.ParseContext([]byte(`{"ip":"::1","at":"2027-01-01T00:00:00Z","n":"1.5"}`)))
+	r.Context = must.Get(crypto.ParseContext([]byte(`{"ip":"::1","at":"2027-01-01T00:00:00Z","n":"1.5"}`)))
 	if n := testing.AllocsPerRun(100, func() {
 		if local := *r; !Allowed(&local, policies, key) {
 			t.Fatal("the request was denied, want it to be allowed")

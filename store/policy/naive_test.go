@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"meridian/crypto"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -91,7 +92,7 @@ func (n naive) satisfies(operator, has, written string) bool {
 		if err != nil {
 			return false
 		}
-		order = a.Compare(must(time.Parse(time.RFC3339, written)))
+		order = a.Compare(must.Get(time.Parse(time.RFC3339, written)))
 	}
 	return strings.Contains(operator, [3]string{"Less", "Equals", "Greater"}[order+1])
 }
@@ -223,7 +224,7 @@ type randomPolicy struct {
 
 func (d generator) policy(t *testing.T, ofKey bool) (p randomPolicy) {
 	statements := []decodedObject{d.statement(ofKey), d.statement(ofKey), d.statement(ofKey)}
-	p.text = must(json.Marshal(decodedObject{"Version": "1", "Statement": statements[d.IntN(3):]}))
+	p.text = must.Get(json.Marshal(decodedObject{"Version": "1", "Statement": statements[d.IntN(3):]}))
 	err := json.Unmarshal(p.text, &p.decoded)
 	if err == nil {
 		p.compiled, err = parse("p", string(p.text), ofKey)
@@ -245,7 +246,7 @@ func (d generator) request() (*Request, facts) {
 	}
 	r := &Request{
 		User: "id-" + user, Action: f["Action"], Resource: f["Resource"], Source: net.JoinHostPort(f["acs:SourceIp"], "4000"),
-		Time: must(time.Parse(time.RFC3339, f["acs:CurrentTime"])), Secure: f["acs:SecureTransport"] == "true", Tags: map[string]string{},
+		Time: must.Get(time.Parse(time.RFC3339, f["acs:CurrentTime"])), Secure: f["acs:SecureTransport"] == "true", Tags: map[string]string{},
 	}
 	var pairs []crypto.Pair
 	for _, name := range someKinds[1:] {
@@ -259,7 +260,7 @@ func (d generator) request() (*Request, facts) {
 			f["kms:EncryptionContext:"+name] = pairs[len(pairs)-1].Value
 		}
 	}
-	r.Context = must(crypto.NewContext(pairs))
+	r.Context = must.Get(crypto.NewContext(pairs))
 	return r, f
 }
 

@@ -21,6 +21,8 @@ import (
 	"meridian/store"
 	"meridian/store/storepb"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
+	"meridian/store/storetest/testcmd"
 	"meridian/store/storetest/tier"
 	"meridian/store/workload"
 )
@@ -54,29 +56,15 @@ func (r *scriptedRegion) Propose(context.Context, *storepb.Command) (*storepb.Re
 // stateWithIssuer returns a store that holds one OIDC issuer, whose id is polledID. The issuer now publishes a signing
 // key that differs from the stored one.
 func stateWithIssuer(t *testing.T) *store.Store {
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	state, err := store.Open(store.Config{Path: filepath.Join(memdir.New(t), "state.db"), InitialMmapSize: 1 << 20})
-	check(err)
-	t.Cleanup(func() { check(state.Close()) })
+	must.OK(t, err)
+	t.Cleanup(func() { must.OK(t, state.Close()) })
 	issuer := &storepb.Issuer{Id: polledID, Name: "ci", KeySet: publish(t, keySet(rsaKey(minRSABits, `,"kid":"new"`)))}
 	issuer.KeySet.SetIn = "r1"
 	issuer.KeySet.Keys = mustParse(t, keySet(rsaKey(minRSABits, `,"kid":"old"`))).Keys
-	check(SetMACs(new(scriptedRegion), issuer))
+	must.OK(t, SetMACs(new(scriptedRegion), issuer))
 	for i, c := range []*storepb.Command{
-		{Body: &storepb.Command_InitRegion{InitRegion: &storepb.InitRegion{
-			ClusterId:    []byte("cluster id 00001"),
-			DataEpoch:    []byte("data epoch 00001"),
-			Region:       "r1",
-			Account:      "1",
-			Keyrings:     []*storepb.WrappedKeyring{{Provider: "file", KeyId: "k", Ciphertext: []byte("c")}},
-			Canary:       []byte("c"),
-			FeatureLevel: store.FeatureLevel,
-		}}},
+		testcmd.InitRegion(store.FeatureLevel),
 		{Body: &storepb.Command_SetIssuer{SetIssuer: &storepb.SetIssuer{Issuer: issuer, Limit: 1}}},
 	} {
 		id := crypto.NewKeyID()
@@ -85,9 +73,9 @@ func stateWithIssuer(t *testing.T) *store.Store {
 		c.StampUnixMs = time.Now().UnixMilli()
 		c.Origin = &storepb.Origin{Node: "n1"}
 		data, err := proto.Marshal(c)
-		check(err)
+		must.OK(t, err)
 		results, err := state.Apply([]store.Entry{{Index: uint64(i + 1), Term: 1, Data: data}})
-		check(err)
+		must.OK(t, err)
 		if results[0].Code != storepb.Code_OK {
 			t.Fatalf("a command returned %v, want OK", results[0])
 		}

@@ -7,13 +7,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"meridian/store/storetest/must"
 )
 
 // parseFiles parses the files that match a pattern, except for tests.
 func parseFiles(pattern string) (files []*ast.File) {
-	for _, name := range must(filepath.Glob(pattern)) {
+	for _, name := range must.Get(filepath.Glob(pattern)) {
 		if !strings.HasSuffix(name, "_test.go") {
-			files = append(files, must(parser.ParseFile(token.NewFileSet(), name, nil, parser.ParseComments)))
+			files = append(files, must.Get(parser.ParseFile(token.NewFileSet(), name, nil, parser.ParseComments)))
 		}
 	}
 	return files

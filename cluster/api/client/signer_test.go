@@ -19,14 +19,15 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/crypto"
+	"meridian/store/storetest/must"
 )
 
 func createSigningKey(t *testing.T, c *client.Client, spec string) string {
-	return must(c.CreateKey(t.Context(), client.CreateKeyRequest{KeySpec: spec, KeyUsage: crypto.UsageSign})).KeyMetadata.KeyID
+	return must.Get(c.CreateKey(t.Context(), client.CreateKeyRequest{KeySpec: spec, KeyUsage: crypto.UsageSign})).KeyMetadata.KeyID
 }
 
 func newSigner(t *testing.T, c *client.Client, spec string) *client.Signer {
-	return must(c.NewSigner(t.Context(), client.SignerConfig{KeyID: createSigningKey(t, c, spec)}))
+	return must.Get(c.NewSigner(t.Context(), client.SignerConfig{KeyID: createSigningKey(t, c, spec)}))
 }
 
 // selfSign returns a self-signed certificate in DER. x509.CreateCertificate verifies the signature, so a wrong one
@@ -53,11 +54,11 @@ func handshake(certificate tls.Certificate, version uint16) error {
 		MinVersion:   version,
 		MaxVersion:   version,
 	}
-	listener := must(tls.Listen("tcp", "127.0.0.1:0", config))
+	listener := must.Get(tls.Listen("tcp", "127.0.0.1:0", config))
 	defer listener.Close()
-	clientConn := must(net.Dial("tcp", listener.Addr().String()))
+	clientConn := must.Get(net.Dial("tcp", listener.Addr().String()))
 	defer clientConn.Close()
-	serverConn := must(listener.Accept())
+	serverConn := must.Get(listener.Accept())
 	defer serverConn.Close()
 	serverErr := make(chan error)
 	go func() { serverErr <- serverConn.(*tls.Conn).Handshake() }()
@@ -90,7 +91,7 @@ func TestSignerSignsCertificatesAndHandshakes(t *testing.T) {
 					}
 				}
 			}
-			certificate := must(signer.TLSCertificate(must(selfSign(signer, 0))))
+			certificate := must.Get(signer.TLSCertificate(must.Get(selfSign(signer, 0))))
 			for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 				if err := handshake(certificate, version); err != nil {
 					t.Errorf("%s: %v", tls.VersionName(version), err)
@@ -118,7 +119,7 @@ func TestSignerHonorsOrRejectsEachOption(t *testing.T) {
 
 	for _, salt := range []int{rsa.PSSSaltLengthAuto, rsa.PSSSaltLengthEqualsHash, 32} {
 		digest := make([]byte, 32)
-		signature := must(rsaKey.Sign(nil, digest, pss(salt)))
+		signature := must.Get(rsaKey.Sign(nil, digest, pss(salt)))
 		if err := rsa.VerifyPSS(rsaKey.Public().(*rsa.PublicKey), stdcrypto.SHA256, digest, signature, pss(salt)); err != nil {
 			t.Errorf("salt length %d: %v", salt, err)
 		}
@@ -126,7 +127,7 @@ func TestSignerHonorsOrRejectsEachOption(t *testing.T) {
 	for size, hash := range map[int]stdcrypto.Hash{1: 0, client.MaxMessageBytes: 0, 64: stdcrypto.SHA512} {
 		input := make([]byte, size)
 		opts := &ed25519.Options{Hash: hash}
-		signature := must(edKey.Sign(nil, input, opts))
+		signature := must.Get(edKey.Sign(nil, input, opts))
 		if err := ed25519.VerifyWithOptions(edKey.Public().(ed25519.PublicKey), input, signature, opts); err != nil {
 			t.Errorf("Ed25519 with %d bytes: %v", size, err)
 		}
@@ -163,7 +164,7 @@ func TestSignerHonorsOrRejectsEachOption(t *testing.T) {
 func TestNewSignerRejectsKeysThatCannotSign(t *testing.T) {
 	c := connectTest(t)
 	for _, req := range []client.CreateKeyRequest{{}, {KeySpec: "EC_P256", KeyUsage: crypto.UsageKeyAgreement}} {
-		key := must(c.CreateKey(t.Context(), req)).KeyMetadata
+		key := must.Get(c.CreateKey(t.Context(), req)).KeyMetadata
 		_, err := c.NewSigner(t.Context(), client.SignerConfig{KeyID: key.KeyID})
 		wantUnsupported(t, err, key.KeyUsage)
 	}
@@ -182,27 +183,27 @@ func TestSignerKeepsItsKeyVersion(t *testing.T) {
 	ctx := t.Context()
 	keyID := createSigningKey(t, c, "EC_P256")
 	alias := "alias/signer-" + keyID
-	must(c.CreateAlias(ctx, client.CreateAliasRequest{AliasName: alias, KeyID: keyID}))
-	signer := must(c.NewSigner(ctx, client.SignerConfig{KeyID: alias}))
+	must.Get(c.CreateAlias(ctx, client.CreateAliasRequest{AliasName: alias, KeyID: keyID}))
+	signer := must.Get(c.NewSigner(ctx, client.SignerConfig{KeyID: alias}))
 
-	must(c.Call(ctx, "CreateKeyVersion", map[string]string{"KeyId": keyID, "Force": "true"}, nil))
+	must.Get(c.Call(ctx, "CreateKeyVersion", map[string]string{"KeyId": keyID, "Force": "true"}, nil))
 	otherKeyID := createSigningKey(t, c, "EC_P256")
-	must(c.Call(ctx, "UpdateAlias", map[string]string{"AliasName": alias, "KeyId": otherKeyID}, nil))
+	must.Get(c.Call(ctx, "UpdateAlias", map[string]string{"AliasName": alias, "KeyId": otherKeyID}, nil))
 	certificate, err := selfSign(signer, 0)
 	if err != nil {
 		t.Fatalf("after a rotation and a retargeted alias: %v", err)
 	}
 
-	pinned := must(c.NewSigner(ctx, client.SignerConfig{KeyID: signer.KeyID(), KeyVersionID: signer.KeyVersionID()}))
+	pinned := must.Get(c.NewSigner(ctx, client.SignerConfig{KeyID: signer.KeyID(), KeyVersionID: signer.KeyVersionID()}))
 	if _, err := pinned.TLSCertificate(certificate); err != nil {
 		t.Errorf("a new signer for the same version: %v", err)
 	}
-	newest := must(c.NewSigner(ctx, client.SignerConfig{KeyID: keyID}))
+	newest := must.Get(c.NewSigner(ctx, client.SignerConfig{KeyID: keyID}))
 	if _, err := newest.TLSCertificate(certificate); err == nil {
 		t.Error("a signer for the newest version accepts the certificate of the first")
 	}
 
-	must(c.DisableKey(ctx, client.DisableKeyRequest{KeyID: keyID}))
+	must.Get(c.DisableKey(ctx, client.DisableKeyRequest{KeyID: keyID}))
 	_, err = selfSign(signer, 0)
 	wantCode(t, err, client.CodeRejectedDisabled)
 }
@@ -210,7 +211,7 @@ func TestSignerKeepsItsKeyVersion(t *testing.T) {
 func TestSignerIsCanceledOnlyByTheContextOfWithContext(t *testing.T) {
 	c := connectTest(t)
 	ctx, cancel := context.WithCancel(t.Context())
-	signer := must(c.NewSigner(ctx, client.SignerConfig{KeyID: createSigningKey(t, c, "EC_P256")}))
+	signer := must.Get(c.NewSigner(ctx, client.SignerConfig{KeyID: createSigningKey(t, c, "EC_P256")}))
 	cancel()
 	if _, err := selfSign(signer.WithContext(ctx), 0); !errors.Is(err, context.Canceled) {
 		t.Errorf("with a canceled context: got %v, want context.Canceled", err)
@@ -231,22 +232,22 @@ func TestSignAndVerify(t *testing.T) {
 	} {
 		t.Run(spec, func(t *testing.T) {
 			req.KeyID = createSigningKey(t, c, spec)
-			public := must(c.GetPublicKey(t.Context(), client.GetPublicKeyRequest{KeyID: req.KeyID}))
+			public := must.Get(c.GetPublicKey(t.Context(), client.GetPublicKeyRequest{KeyID: req.KeyID}))
 			wantMetadata(t, public.ResponseMetadata)
 			_, err := c.Sign(t.Context(), req) // without a key version
 			wantCode(t, err, client.CodeMissingParameter)
 
 			req.KeyVersionID = public.KeyVersionID
-			signed := must(c.Sign(t.Context(), req))
+			signed := must.Get(c.Sign(t.Context(), req))
 			wantMetadata(t, signed.ResponseMetadata)
 			if spec == "EC_P256" {
-				key := must(x509.ParsePKIXPublicKey(public.DER)).(*ecdsa.PublicKey)
+				key := must.Get(x509.ParsePKIXPublicKey(public.DER)).(*ecdsa.PublicKey)
 				if !ecdsa.VerifyASN1(key, digest[:], signed.Signature) {
 					t.Error("crypto/ecdsa rejects the signature")
 				}
 			}
 			for _, want := range []bool{true, false} {
-				verified := must(c.Verify(t.Context(), client.VerifyRequest{
+				verified := must.Get(c.Verify(t.Context(), client.VerifyRequest{
 					KeyID: signed.KeyID, KeyVersionID: signed.KeyVersionID, Algorithm: req.Algorithm,
 					Digest: req.Digest, Message: req.Message, Signature: signed.Signature,
 				}))

@@ -10,6 +10,7 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/protocol"
+	"meridian/store/storetest/must"
 )
 
 // A batch with the maximum number of items is encrypted and decrypted under both signature versions. It is too large for
@@ -17,20 +18,20 @@ import (
 func TestFullBatchUnderEachSignature(t *testing.T) {
 	keyID := createKey(connectTest(t))
 	for _, signature := range []client.Signature{client.V3, client.V1} {
-		c := must(client.New(client.Config{Endpoints: []string{endpoint()}, Signature: signature,
+		c := must.Get(client.New(client.Config{Endpoints: []string{endpoint()}, Signature: signature,
 			AccessKeyID: accessKeyID, Secret: []byte(accessKeySecret)}))
 		t.Cleanup(c.Close)
 		request := client.BatchEncryptRequest{KeyID: keyID}
 		for i := range protocol.MaxBatchItems {
 			request.Items = append(request.Items, client.EncryptRequest{Plaintext: fmt.Appendf(nil, "\xff%100d", i)})
 		}
-		encrypted := must(c.BatchEncrypt(t.Context(), request))
+		encrypted := must.Get(c.BatchEncrypt(t.Context(), request))
 		wantMetadata(t, encrypted.ResponseMetadata)
 		var back client.BatchDecryptRequest
 		for _, item := range encrypted.Items {
 			back.Items = append(back.Items, client.DecryptRequest{CiphertextBlob: item.Response.CiphertextBlob})
 		}
-		for i, item := range must(c.BatchDecrypt(t.Context(), back)).Items {
+		for i, item := range must.Get(c.BatchDecrypt(t.Context(), back)).Items {
 			if item.Err != nil || !bytes.Equal(item.Response.Plaintext, request.Items[i].Plaintext) {
 				t.Fatalf("signature %d, item %d: got %+v, %v; want the plaintext %x",
 					signature, i, item.Response, item.Err, request.Items[i].Plaintext)
@@ -49,7 +50,7 @@ func TestBatchItemsOverrideDefaults(t *testing.T) {
 	second := createKey(c)
 	shared := map[string]string{"table": "orders"}
 	own := map[string]string{"a&b": `<"ü">\`}
-	generated := must(c.BatchGenerateDataKey(t.Context(), client.BatchGenerateDataKeyRequest{
+	generated := must.Get(c.BatchGenerateDataKey(t.Context(), client.BatchGenerateDataKeyRequest{
 		KeyID:             first,
 		NumberOfBytes:     20,
 		EncryptionContext: shared,
@@ -78,11 +79,11 @@ func TestBatchItemsOverrideDefaults(t *testing.T) {
 		moved.Items = append(moved.Items,
 			client.ReEncryptRequest{CiphertextBlob: got.CiphertextBlob, SourceEncryptionContext: want.context})
 	}
-	for i, item := range must(c.BatchReEncrypt(t.Context(), moved)).Items {
+	for i, item := range must.Get(c.BatchReEncrypt(t.Context(), moved)).Items {
 		if item.Err != nil {
 			t.Fatalf("item %d: the error is %v; want no error", i, item.Err)
 		}
-		decrypted := must(c.Decrypt(t.Context(),
+		decrypted := must.Get(c.Decrypt(t.Context(),
 			client.DecryptRequest{CiphertextBlob: item.Response.CiphertextBlob, EncryptionContext: own}))
 		if decrypted.KeyID != second || !bytes.Equal(decrypted.Plaintext, generated[i].Response.Plaintext) {
 			t.Errorf("item %d decrypts to %+v after BatchReEncrypt; want key %s and the plaintext %x",
@@ -111,7 +112,7 @@ func TestBatchRejectsAnIncompleteResponse(t *testing.T) {
 			fmt.Fprintf(w, `{"Items":{"Item":[%s]}}`, items)
 		}))
 		t.Cleanup(server.Close)
-		c := must(client.New(client.Config{Endpoints: []string{server.URL}, AccessKeyID: "id", Secret: []byte("s")}))
+		c := must.Get(client.New(client.Config{Endpoints: []string{server.URL}, AccessKeyID: "id", Secret: []byte("s")}))
 		t.Cleanup(c.Close)
 		_, err := c.BatchEncrypt(t.Context(), client.BatchEncryptRequest{Items: make([]client.EncryptRequest, 2)})
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -17,6 +17,7 @@ import (
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
+	"meridian/store/storetest/must"
 )
 
 // connectTest is like connect, but closes the client when the test ends.
@@ -24,14 +25,6 @@ func connectTest(t *testing.T) *client.Client {
 	c := connect()
 	t.Cleanup(c.Close)
 	return c
-}
-
-// must returns a call's result, and panics if the call failed.
-func must[T any](result T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return result
 }
 
 // wantCode checks that err is an API error with this code, and returns it.
@@ -54,7 +47,7 @@ func wantMetadata(t *testing.T, m client.ResponseMetadata) {
 
 func TestEncryptAndDecrypt(t *testing.T) {
 	c := connectTest(t)
-	key := must(c.CreateKey(t.Context(), client.CreateKeyRequest{})).KeyMetadata
+	key := must.Get(c.CreateKey(t.Context(), client.CreateKeyRequest{})).KeyMetadata
 	pairs := map[string]string{"a&b": `<"ü">`, "long": strings.Repeat("<", 2000)}
 	for name, plaintext := range map[string][]byte{
 		"binary":            {0, 0xff, '\n', 0x80},
@@ -63,7 +56,7 @@ func TestEncryptAndDecrypt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			input := bytes.Clone(plaintext)
-			encrypted := must(c.Encrypt(t.Context(),
+			encrypted := must.Get(c.Encrypt(t.Context(),
 				client.EncryptRequest{KeyID: key.ARN, Plaintext: input, EncryptionContext: pairs}))
 			wantMetadata(t, encrypted.ResponseMetadata)
 			if !bytes.Equal(input, plaintext) {
@@ -73,7 +66,7 @@ func TestEncryptAndDecrypt(t *testing.T) {
 				t.Errorf("encrypted under %s/%s, want %+v", encrypted.KeyID, encrypted.KeyVersionID, key)
 			}
 
-			decrypted := must(c.Decrypt(t.Context(),
+			decrypted := must.Get(c.Decrypt(t.Context(),
 				client.DecryptRequest{CiphertextBlob: encrypted.CiphertextBlob, EncryptionContext: pairs}))
 			wantMetadata(t, decrypted.ResponseMetadata)
 			if !bytes.Equal(decrypted.Plaintext, plaintext) {
@@ -114,11 +107,11 @@ func TestDecryptReturnsTextUnchanged(t *testing.T) {
 	for _, text := range []string{"hello, world", "aGVsbG8=\n", "aGVsbG9=", "aGVsbG8", "\"ü\"\t\\"} {
 		var encrypted struct{ CiphertextBlob []byte }
 		params := map[string]string{"KeyId": keyID, "Plaintext": text}
-		must(c.Call(t.Context(), protocol.ActionEncrypt, params, &encrypted))
-		moved := must(c.ReEncrypt(t.Context(),
+		must.Get(c.Call(t.Context(), protocol.ActionEncrypt, params, &encrypted))
+		moved := must.Get(c.ReEncrypt(t.Context(),
 			client.ReEncryptRequest{CiphertextBlob: encrypted.CiphertextBlob, DestinationKeyID: keyID}))
 		for _, blob := range [][]byte{encrypted.CiphertextBlob, moved.CiphertextBlob} {
-			got := must(c.Decrypt(t.Context(), client.DecryptRequest{CiphertextBlob: blob})).Plaintext
+			got := must.Get(c.Decrypt(t.Context(), client.DecryptRequest{CiphertextBlob: blob})).Plaintext
 			if string(got) != text {
 				t.Errorf("decrypted %q, want %q", got, text)
 			}
@@ -141,7 +134,7 @@ func TestDecryptOfForeignCiphertext(t *testing.T) {
 			fmt.Fprint(w, body)
 		}))
 		t.Cleanup(server.Close)
-		c := must(client.New(client.Config{
+		c := must.Get(client.New(client.Config{
 			Endpoints:   []string{server.URL},
 			AccessKeyID: accessKeyID,
 			Secret:      []byte(accessKeySecret),
@@ -168,12 +161,12 @@ func TestGenerateDataKey(t *testing.T) {
 	} {
 		req.KeyID = keyID
 		req.EncryptionContext = pairs
-		generated := must(c.GenerateDataKey(t.Context(), req))
+		generated := must.Get(c.GenerateDataKey(t.Context(), req))
 		wantMetadata(t, generated.ResponseMetadata)
 		if len(generated.Plaintext) != wantBytes || generated.KeyID != keyID || generated.KeyVersionID == "" {
 			t.Errorf("%+v: got %+v, want %d bytes", req, generated, wantBytes)
 		}
-		decrypted := must(c.Decrypt(t.Context(),
+		decrypted := must.Get(c.Decrypt(t.Context(),
 			client.DecryptRequest{CiphertextBlob: generated.CiphertextBlob, EncryptionContext: pairs}))
 		if !bytes.Equal(decrypted.Plaintext, generated.Plaintext) {
 			t.Errorf("%+v: decrypted %x, want %x", req, decrypted.Plaintext, generated.Plaintext)
@@ -191,15 +184,15 @@ func TestReEncrypt(t *testing.T) {
 		DestinationKeyID:             destination,
 		DestinationEncryptionContext: map[string]string{"at": "destination"},
 	}
-	req.CiphertextBlob = must(c.Encrypt(t.Context(), client.EncryptRequest{
+	req.CiphertextBlob = must.Get(c.Encrypt(t.Context(), client.EncryptRequest{
 		KeyID:             source,
 		Plaintext:         []byte("secret"),
 		EncryptionContext: req.SourceEncryptionContext,
 	})).CiphertextBlob
 
-	moved := must(c.ReEncrypt(t.Context(), req))
+	moved := must.Get(c.ReEncrypt(t.Context(), req))
 	wantMetadata(t, moved.ResponseMetadata)
-	decrypted := must(c.Decrypt(t.Context(), client.DecryptRequest{
+	decrypted := must.Get(c.Decrypt(t.Context(), client.DecryptRequest{
 		CiphertextBlob:    moved.CiphertextBlob,
 		EncryptionContext: req.DestinationEncryptionContext,
 	}))
@@ -218,30 +211,30 @@ func TestReEncrypt(t *testing.T) {
 func TestReEncryptFromAsymmetricKey(t *testing.T) {
 	const algorithm = "RSAES_OAEP_SHA_256"
 	c := connectTest(t)
-	source := must(c.CreateKey(t.Context(), client.CreateKeyRequest{KeySpec: "RSA_2048"})).KeyMetadata.KeyID
+	source := must.Get(c.CreateKey(t.Context(), client.CreateKeyRequest{KeySpec: "RSA_2048"})).KeyMetadata.KeyID
 	var list struct {
 		KeyVersions struct {
 			KeyVersion []struct{ KeyVersionId string }
 		}
 	}
-	must(c.Call(t.Context(), protocol.ActionListKeyVersions, map[string]string{"KeyId": source}, &list))
+	must.Get(c.Call(t.Context(), protocol.ActionListKeyVersions, map[string]string{"KeyId": source}, &list))
 	version := list.KeyVersions.KeyVersion[0].KeyVersionId
 	var encrypted struct{ CiphertextBlob []byte }
-	must(c.Call(t.Context(), protocol.ActionAsymmetricEncrypt, map[string]string{
+	must.Get(c.Call(t.Context(), protocol.ActionAsymmetricEncrypt, map[string]string{
 		"KeyId":        source,
 		"KeyVersionId": version,
 		"Algorithm":    algorithm,
 		"Plaintext":    base64.StdEncoding.EncodeToString([]byte("secret")),
 	}, &encrypted))
 
-	moved := must(c.ReEncrypt(t.Context(), client.ReEncryptRequest{
+	moved := must.Get(c.ReEncrypt(t.Context(), client.ReEncryptRequest{
 		CiphertextBlob:            encrypted.CiphertextBlob,
 		SourceKeyID:               source,
 		SourceKeyVersionID:        version,
 		SourceEncryptionAlgorithm: algorithm,
 		DestinationKeyID:          createKey(c),
 	}))
-	got := must(c.Decrypt(t.Context(), client.DecryptRequest{CiphertextBlob: moved.CiphertextBlob})).Plaintext
+	got := must.Get(c.Decrypt(t.Context(), client.DecryptRequest{CiphertextBlob: moved.CiphertextBlob})).Plaintext
 	if string(got) != "secret" {
 		t.Errorf("decrypted %q, want %q", got, "secret")
 	}
@@ -249,7 +242,7 @@ func TestReEncryptFromAsymmetricKey(t *testing.T) {
 
 func TestCreateKeyAndDescribeKey(t *testing.T) {
 	c := connectTest(t)
-	created := must(c.CreateKey(t.Context(), client.CreateKeyRequest{
+	created := must.Get(c.CreateKey(t.Context(), client.CreateKeyRequest{
 		Description:      "orders",
 		RotationInterval: 7 * 24 * time.Hour,
 		Tags:             map[string]string{"team": "shop", "env": "test"},
@@ -266,7 +259,7 @@ func TestCreateKeyAndDescribeKey(t *testing.T) {
 		t.Error("the response has no log index")
 	}
 
-	described := must(c.DescribeKey(t.Context(), client.DescribeKeyRequest{KeyID: key.KeyID}))
+	described := must.Get(c.DescribeKey(t.Context(), client.DescribeKeyRequest{KeyID: key.KeyID}))
 	wantMetadata(t, described.ResponseMetadata)
 	if described.KeyMetadata != key {
 		t.Errorf("described %+v, want %+v", described.KeyMetadata, key)
@@ -277,7 +270,7 @@ func TestCreateKeyAndDescribeKey(t *testing.T) {
 			Tag []struct{ TagKey, TagValue string }
 		}
 	}
-	must(c.Call(t.Context(), protocol.ActionListResourceTags, map[string]string{"KeyId": key.KeyID}, &tags))
+	must.Get(c.Call(t.Context(), protocol.ActionListResourceTags, map[string]string{"KeyId": key.KeyID}, &tags))
 	if got := fmt.Sprint(tags.Tags.Tag); got != "[{env test} {team shop}]" {
 		t.Errorf(`got tags %s; want "[{env test} {team shop}]"`, got)
 	}
@@ -285,11 +278,11 @@ func TestCreateKeyAndDescribeKey(t *testing.T) {
 
 func TestCreateKeyOptions(t *testing.T) {
 	c := connectTest(t)
-	signing := must(c.CreateKey(t.Context(), client.CreateKeyRequest{KeySpec: "EC_SM2", KeyUsage: "SIGN/VERIFY"}))
+	signing := must.Get(c.CreateKey(t.Context(), client.CreateKeyRequest{KeySpec: "EC_SM2", KeyUsage: "SIGN/VERIFY"}))
 	if key := signing.KeyMetadata; key.KeySpec != "EC_SM2" || key.KeyUsage != "SIGN/VERIFY" {
 		t.Errorf("created %+v, want an SM2 signing key", key)
 	}
-	external := must(c.CreateKey(t.Context(), client.CreateKeyRequest{Origin: "EXTERNAL"}))
+	external := must.Get(c.CreateKey(t.Context(), client.CreateKeyRequest{Origin: "EXTERNAL"}))
 	if key := external.KeyMetadata; key.KeyState != "PendingImport" {
 		t.Errorf("created %+v, want a key that awaits its material", key)
 	}
@@ -303,13 +296,13 @@ func TestDisableKeyAndEnableKey(t *testing.T) {
 	c := connectTest(t)
 	req := client.EncryptRequest{KeyID: createKey(c), Plaintext: []byte("secret")}
 
-	wantMetadata(t, must(c.DisableKey(t.Context(), client.DisableKeyRequest{KeyID: req.KeyID})).ResponseMetadata)
+	wantMetadata(t, must.Get(c.DisableKey(t.Context(), client.DisableKeyRequest{KeyID: req.KeyID})).ResponseMetadata)
 	_, err := c.Encrypt(t.Context(), req)
 	if details := wantCode(t, err, protocol.CodeRejectedDisabled).Details; details.KeyID != req.KeyID {
 		t.Errorf("got details %+v, want key %s", details, req.KeyID)
 	}
 
-	wantMetadata(t, must(c.EnableKey(t.Context(), client.EnableKeyRequest{KeyID: req.KeyID})).ResponseMetadata)
+	wantMetadata(t, must.Get(c.EnableKey(t.Context(), client.EnableKeyRequest{KeyID: req.KeyID})).ResponseMetadata)
 	if _, err := c.Encrypt(t.Context(), req); err != nil {
 		t.Errorf("after EnableKey: %v", err)
 	}
@@ -321,8 +314,8 @@ func TestCreateAlias(t *testing.T) {
 	_, err := c.DescribeKey(t.Context(), client.DescribeKeyRequest{KeyID: req.AliasName})
 	wantCode(t, err, protocol.CodeForbiddenAliasNotFound)
 
-	wantMetadata(t, must(c.CreateAlias(t.Context(), req)).ResponseMetadata)
-	described := must(c.DescribeKey(t.Context(), client.DescribeKeyRequest{KeyID: req.AliasName}))
+	wantMetadata(t, must.Get(c.CreateAlias(t.Context(), req)).ResponseMetadata)
+	described := must.Get(c.DescribeKey(t.Context(), client.DescribeKeyRequest{KeyID: req.AliasName}))
 	if described.KeyMetadata.KeyID != req.KeyID {
 		t.Errorf("the alias names %s, want %s", described.KeyMetadata.KeyID, req.KeyID)
 	}
@@ -331,7 +324,7 @@ func TestCreateAlias(t *testing.T) {
 }
 
 func TestDescribeCluster(t *testing.T) {
-	got := must(connectTest(t).DescribeCluster(t.Context()))
+	got := must.Get(connectTest(t).DescribeCluster(t.Context()))
 	wantMetadata(t, got.ResponseMetadata)
 	if len(got.Nodes) != 1 || len(got.RemovedNodes) != 0 {
 		t.Fatalf("got %+v, want one member", got)
@@ -342,7 +335,7 @@ func TestDescribeCluster(t *testing.T) {
 }
 
 func TestDescribeFeatureLevel(t *testing.T) {
-	got := must(connectTest(t).DescribeFeatureLevel(t.Context()))
+	got := must.Get(connectTest(t).DescribeFeatureLevel(t.Context()))
 	wantMetadata(t, got.ResponseMetadata)
 	if got.FeatureLevel != store.FeatureLevel || got.KnownLevel != store.FeatureLevel ||
 		len(got.OlderNodes) != 0 || len(got.UnreachableNodes) != 0 {
@@ -370,12 +363,12 @@ func TestNodeListsAreDecoded(t *testing.T) {
 }
 
 func TestGetTransportKey(t *testing.T) {
-	got := must(connectTest(t).GetTransportKey(t.Context()))
+	got := must.Get(connectTest(t).GetTransportKey(t.Context()))
 	wantMetadata(t, got.ResponseMetadata)
 	if got.RegionID != regionID || got.TransportKeyVersion != 1 || got.CreationDate == "" {
 		t.Errorf("got %+v, want the first transport key of %s", got, regionID)
 	}
-	public := must(crypto.ParseTransportPublic(got.PublicKey))
+	public := must.Get(crypto.ParseTransportPublic(got.PublicKey))
 	if fingerprint := fmt.Sprintf("sha256:%x", public.Fingerprint()); fingerprint != got.Fingerprint {
 		t.Errorf("the public key has the fingerprint %s, but the response says %s", fingerprint, got.Fingerprint)
 	}

@@ -9,14 +9,8 @@ import (
 	"time"
 
 	"meridian/cluster/membership/authority"
+	"meridian/store/storetest/must"
 )
-
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
 
 // A node whose certificate has expired counts as down, so the call goes to the partner region. The same holds if the
 // client trusts only an old root CA, and the certificate with which that CA cross-signed the current one (the "bridge")
@@ -24,11 +18,11 @@ func must[T any](value T, err error) T {
 func TestAnExpiredCertificateFailsOver(t *testing.T) {
 	const day = 24 * time.Hour
 	now := time.Now()
-	current := must(authority.New("current", now.Add(-200*day)))
-	replaced := must(authority.New("replaced", now.Add(-3651*day))) // just over ten years ago, so this CA has expired
+	current := must.Get(authority.New("current", now.Add(-200*day)))
+	replaced := must.Get(authority.New("replaced", now.Add(-3651*day))) // just over ten years ago, so this CA has expired
 	key, keyPEM, err := authority.NewKey()
-	subject := authority.Subject{Key: must(key, err).Public(), Node: "n1", Hosts: []string{"127.0.0.1"}}
-	must(current.CrossSignWith(replaced, subject, now.Add(-100*day)))
+	subject := authority.Subject{Key: must.Get(key, err).Public(), Node: "n1", Hosts: []string{"127.0.0.1"}}
+	must.Get(current.CrossSignWith(replaced, subject, now.Add(-100*day)))
 	for name, test := range map[string]struct {
 		trusted   *authority.CA
 		issued    time.Time
@@ -39,10 +33,10 @@ func TestAnExpiredCertificateFailsOver(t *testing.T) {
 		"not valid yet":  {current, now.Add(day), false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			chain := authority.Encode(must(current.Issue(subject, test.issued, authority.Lifetime))...)
+			chain := authority.Encode(must.Get(current.Issue(subject, test.issued, authority.Lifetime))...)
 			first := httptest.NewUnstartedServer(respondWith(200, decryptedBody))
 			first.Config.ErrorLog = log.New(io.Discard, "", 0)
-			first.TLS = &tls.Config{Certificates: []tls.Certificate{must(tls.X509KeyPair(chain, keyPEM))}}
+			first.TLS = &tls.Config{Certificates: []tls.Certificate{must.Get(tls.X509KeyPair(chain, keyPEM))}}
 			first.StartTLS()
 			defer first.Close()
 			partner := newFakeNode(t, respondWith(200, decryptedBody))

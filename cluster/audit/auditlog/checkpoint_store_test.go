@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"meridian/store/storetest/must"
 )
 
 func (n *node) ownCheckpoints() []Checkpoint {
@@ -13,7 +15,7 @@ func (n *node) ownCheckpoints() []Checkpoint {
 
 func exchangeCheckpoints(t *testing.T, a, b *node) {
 	t.Helper()
-	must(t, errors.Join(
+	must.OK(t, errors.Join(
 		a.Checkpoint(), b.AddCheckpoints(a.ownCheckpoints()),
 		b.Checkpoint(), a.AddCheckpoints(b.ownCheckpoints()),
 	))
@@ -39,7 +41,7 @@ func TestIdleNodesStopCreatingCheckpoints(t *testing.T) {
 		// Each of the two nodes has two audit logs, one of changes and one of key uses. Node b stores the latest checkpoint
 		// of each of these four logs.
 		saved, err := ReadCheckpoints(b.chainDir())
-		must(t, err)
+		must.OK(t, err)
 		if len(saved) != 4 {
 			t.Fatalf("round %d: b saved the checkpoints %+v; want 4", round, saved)
 		}
@@ -54,7 +56,7 @@ func TestIdleNodesStopCreatingCheckpoints(t *testing.T) {
 // it has no signing key, and can neither sign nor verify checkpoints.
 func TestCheckpointsAreAcceptedOnlyWithAVerifiedSignature(t *testing.T) {
 	a, b := newNode(t, "a"), newNode(t, "b", func(c *Config) { c.Key = func() *SigningKey { return testKey(t, 2) } })
-	must(t, b.Checkpoint())
+	must.OK(t, b.Checkpoint())
 	if err := a.AddCheckpoints(b.ownCheckpoints()); !errors.Is(err, ErrInvalidCheckpoint) {
 		t.Errorf("AddCheckpoints returned %v; want ErrInvalidCheckpoint", err)
 	}
@@ -79,19 +81,19 @@ func TestRolledBackDiskBeginsANewChain(t *testing.T) {
 		old, earlier, chain := copyOf(t, a.config.Dir), b.LatestCheckpoints(), a.Chain()
 		a.fill(Uses, 5)
 		exchangeCheckpoints(t, a, b)
-		must(t, a.AddCheckpoints(earlier))
+		must.OK(t, a.AddCheckpoints(earlier))
 		if a.Chain() != chain {
 			t.Fatal("an earlier checkpoint has ended the chain")
 		}
 
 		// Node a restarts a second later, from the old copy of its disk.
 		last := b.checkpoints[checkpointSlot{Stream{chain, Uses}, false}]
-		must(t, a.Abort())
+		must.OK(t, a.Abort())
 		a.config.Dir = old
 		a.clock.Add(1e9)
 		a.open()
 		a.fill(Uses, meanwhile)
-		must(t, errors.Join(a.AddCheckpoints(b.LatestCheckpoints()), a.AddCheckpoints(b.LatestCheckpoints())))
+		must.OK(t, errors.Join(a.AddCheckpoints(b.LatestCheckpoints()), a.AddCheckpoints(b.LatestCheckpoints())))
 		a.fill(Uses, 1)
 		chains, _ := ListChains(old)
 		if len(chains) != 2 {
@@ -114,7 +116,7 @@ func TestChainOnANewDiskRefersToThePeersCheckpointsOfTheLostOne(t *testing.T) {
 		next := newNode(t, id, func(c *Config) {
 			c.Incarnation, c.Members = []byte("next"), func() []string { return []string{id, "b"} }
 		})
-		must(t, next.AddCheckpoints(b.LatestCheckpoints()))
+		must.OK(t, next.AddCheckpoints(b.LatestCheckpoints()))
 		if want := []string{a.Chain() + "/changes/2", a.Chain() + "/uses/1"}; !slices.Equal(next.follows(), want) {
 			t.Errorf("%s follows %q; want %q", id, next.follows(), want)
 		}
@@ -122,7 +124,7 @@ func TestChainOnANewDiskRefersToThePeersCheckpointsOfTheLostOne(t *testing.T) {
 		// two from node b. A nanosecond later, those from the lost disk have expired. Those from node b stay, because it is
 		// still a member.
 		for age, want := range []int{4, 2} {
-			must(t, next.Trim(next.now().Add(DefaultKeepChanges+time.Duration(age))))
+			must.OK(t, next.Trim(next.now().Add(DefaultKeepChanges+time.Duration(age))))
 			if len(next.LatestCheckpoints()) != want {
 				t.Errorf("%s holds %d; want %d", id, len(next.LatestCheckpoints()), want)
 			}

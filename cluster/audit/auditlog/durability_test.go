@@ -12,6 +12,7 @@ import (
 	"meridian/store/durable"
 	"meridian/store/durable/durabletest"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -40,7 +41,7 @@ func newNodeWithAnExpiredFile(t *testing.T) (n *node, expired File) {
 	n.fill(Changes, 1)
 	n.clock.Add(int64(2 * DefaultKeepChanges))
 	n.fill(Changes, 1)
-	must(t, n.Maintain())
+	must.OK(t, n.Maintain())
 	return n, n.files(Changes)[0]
 }
 
@@ -61,21 +62,21 @@ func TestRemovalIsOnDiskBeforeTheFileIsDeleted(t *testing.T) {
 	tier.Slow(t)
 	n, expired := newNodeWithAnExpiredFile(t)
 	last, err := expired.lastHashedRecord()
-	must(t, err)
+	must.OK(t, err)
 	current := n.files(Changes)[1]
 	var isRecordSynced, isCheckpointSynced bool
-	must(t, beforeEachSync(func() error { return n.Trim(n.now()) }, func(path string) error {
+	must.OK(t, beforeEachSync(func() error { return n.Trim(n.now()) }, func(path string) error {
 		if _, err := os.Stat(expired.Path); err != nil {
 			return nil // Only the syncs before the deletion count.
 		}
 		switch path {
 		case current.Path:
 			text, err := current.Read()
-			must(t, err)
+			must.OK(t, err)
 			isRecordSynced = strings.Contains(string(text), string(Fields{}.Event(EventRemoved)))
 		case filepath.Dir(current.Path):
 			saved, err := ReadCheckpoints(path)
-			must(t, err)
+			must.OK(t, err)
 			isCheckpointSynced = slices.ContainsFunc(saved, func(c Checkpoint) bool { return c.RemovalReason != "" })
 		}
 		return nil
@@ -88,7 +89,7 @@ func TestRemovalIsOnDiskBeforeTheFileIsDeleted(t *testing.T) {
 	}
 
 	removal, err := ParseCheckpoint(n.events(Changes, EventRemoved)[0].Note)
-	must(t, err)
+	must.OK(t, err)
 	if !removal.Until.Equal(last.Time) {
 		t.Errorf("the removal reaches until %v; want the time of the last removed record, %v", removal.Until, last.Time)
 	}
@@ -145,7 +146,7 @@ func TestCheckpointIsSavedBeforeItIsLogged(t *testing.T) {
 		}
 		return call()
 	}
-	must(t, n.Checkpoint())
+	must.OK(t, n.Checkpoint())
 	if loggedAtSave != 0 {
 		t.Errorf("%d checkpoints were logged when CHECKPOINTS was saved; want 0", loggedAtSave)
 	}
@@ -159,7 +160,7 @@ func TestNewNamesAreSyncedInTheirDirectories(t *testing.T) {
 	wantSynced := func(operation func() error, path func() string) {
 		t.Helper()
 		var synced []string
-		must(t, beforeEachSync(operation, func(dir string) error {
+		must.OK(t, beforeEachSync(operation, func(dir string) error {
 			entries, err := filepath.Glob(filepath.Join(dir, "*"))
 			synced = append(synced, entries...)
 			return err
@@ -168,14 +169,14 @@ func TestNewNamesAreSyncedInTheirDirectories(t *testing.T) {
 			t.Errorf("the synced directories had %q; want %s among them", synced, path())
 		}
 	}
-	must(t, n.Close())
+	must.OK(t, n.Close())
 	reopen := func() error {
 		n.open()
 		return nil
 	}
 	wantSynced(reopen, func() string { return n.runningMarker() })
 
-	must(t, n.Checkpoint())
+	must.OK(t, n.Checkpoint())
 	for len(n.files(Uses)) < 2 {
 		n.fill(Uses, 1)
 	}
@@ -185,8 +186,8 @@ func TestNewNamesAreSyncedInTheirDirectories(t *testing.T) {
 	}
 	wantSynced(syncUses, func() string { return n.files(Uses)[1].Path })
 
-	must(t, os.Remove(n.files(Uses)[1].Path))
-	must(t, n.Checkpoint())
+	must.OK(t, os.Remove(n.files(Uses)[1].Path))
+	must.OK(t, n.Checkpoint())
 	wantSynced(n.Maintain, n.chainDir)
 }
 
@@ -200,9 +201,9 @@ func TestUnsyncedRecordsAreWrittenAgainAfterAFailedSync(t *testing.T) {
 	}
 	file := n.files(Uses)[0].Path
 	longAgo := time.Unix(1e9, 0)
-	must(t, os.Chtimes(file, longAgo, longAgo))
+	must.OK(t, os.Chtimes(file, longAgo, longAgo))
 	var modified []time.Time // at each sync of the file
-	must(t, beforeEachSync(n.uses.repair, func(path string) error {
+	must.OK(t, beforeEachSync(n.uses.repair, func(path string) error {
 		info, err := os.Stat(path)
 		if path == file && err == nil {
 			modified = append(modified, info.ModTime())
@@ -223,9 +224,9 @@ func TestExpiredCheckpointsAreDeletedFromDisk(t *testing.T) {
 	n := newMemoryNode(t)
 	removed := newNode(t, "removed")
 	exchangeCheckpoints(t, n, removed)
-	must(t, errors.Join(n.Checkpoint(), n.Checkpoint()))
-	must(t, n.Trim(n.now().Add(2*DefaultKeepChanges)))
-	must(t, errors.Join(n.Checkpoint(), n.Abort()))
+	must.OK(t, errors.Join(n.Checkpoint(), n.Checkpoint()))
+	must.OK(t, n.Trim(n.now().Add(2*DefaultKeepChanges)))
+	must.OK(t, errors.Join(n.Checkpoint(), n.Abort()))
 	n.open()
 	if got := n.LatestCheckpoints(); len(got) != len(Kinds) {
 		t.Errorf("the node has the checkpoints %+v; want only its own two", got)
@@ -236,7 +237,7 @@ func TestExpiredCheckpointsAreDeletedFromDisk(t *testing.T) {
 func TestStartRemovesTemporaryFiles(t *testing.T) {
 	n := newMemoryNode(t)
 	leftover := filepath.Join(n.chainDir(), "."+CheckpointsFile+"1234567890123456789")
-	must(t, errors.Join(n.Abort(), os.WriteFile(leftover, nil, 0o600)))
+	must.OK(t, errors.Join(n.Abort(), os.WriteFile(leftover, nil, 0o600)))
 	n.open()
 	if _, err := os.Stat(leftover); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("Stat of the temporary file returned %v; want ErrNotExist", err)

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"meridian/store/storetest/must"
 )
 
 func (n *node) checkIndex(when string, want []File) {
@@ -26,13 +28,13 @@ func TestIndexFollowsTheLogWithoutReadingTheDirectory(t *testing.T) {
 		n.checkIndex("at the start", n.files(Uses))
 		// The extra file sorts first, so the checks below leave it out with [1:].
 		foreign := newFile(n.chainDir(), Uses, 0, n.now())
-		must(t, os.WriteFile(foreign.Path, nil, 0o600))
+		must.OK(t, os.WriteFile(foreign.Path, nil, 0o600))
 		for n.Stats(Uses).Evicted < 3 {
 			n.fill(Uses, 30)
 			n.checkIndex("after rotation", n.files(Uses)[1:])
-			must(t, n.Maintain())
+			must.OK(t, n.Maintain())
 			n.checkIndex("after compression", n.files(Uses)[1:])
-			must(t, n.Trim(n.now()))
+			must.OK(t, n.Trim(n.now()))
 			n.checkIndex("after retention", n.files(Uses)[1:])
 		}
 		time.Sleep(time.Second)
@@ -44,11 +46,11 @@ func TestMaintenanceToleratesFilesThatAnotherProgramRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "a")
 		n.fill(Uses, 60)
-		must(t, n.Checkpoint()) // closes the full files
+		must.OK(t, n.Checkpoint()) // closes the full files
 		n.checkIndex("at the start", n.files(Uses))
-		must(t, errors.Join(os.Remove(n.files(Uses)[0].Path), n.Maintain()))
+		must.OK(t, errors.Join(os.Remove(n.files(Uses)[0].Path), n.Maintain()))
 		n.checkIndex("after compression", n.files(Uses))
-		must(t, errors.Join(os.Remove(n.files(Uses)[0].Path), n.Trim(n.now())))
+		must.OK(t, errors.Join(os.Remove(n.files(Uses)[0].Path), n.Trim(n.now())))
 		n.checkIndex("after retention", n.files(Uses))
 	})
 }

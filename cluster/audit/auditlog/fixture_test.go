@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"meridian/store/storetest/must"
 )
 
 // node is an open audit Log with a fake clock and fake free disk space. Setting its field "sealed" simulates a sealed
@@ -24,15 +26,8 @@ type node struct {
 func testKey(tb testing.TB, seed byte) *SigningKey {
 	tb.Helper()
 	k, err := NewSigningKey("cn-test-1", bytes.Repeat([]byte{seed}, 32))
-	must(tb, err)
+	must.OK(tb, err)
 	return k
-}
-
-func must(tb testing.TB, err error) {
-	tb.Helper()
-	if err != nil {
-		tb.Fatal(err)
-	}
 }
 
 func newNode(tb testing.TB, id string, changes ...func(*Config)) *node {
@@ -66,7 +61,7 @@ func (n *node) open() {
 	n.tb.Helper()
 	var err error
 	n.Log, err = Open(n.config)
-	must(n.tb, err)
+	must.OK(n.tb, err)
 }
 
 func (n *node) chainDir() string { return filepath.Join(n.config.Dir, n.Chain()) }
@@ -77,14 +72,14 @@ func useEvent(text string) Fields { return Fields{}.Event("use").Text("text", te
 func (n *node) fill(kind Kind, lines int) {
 	n.tb.Helper()
 	for range lines {
-		must(n.tb, n.Write(kind, useEvent(strings.Repeat("x", 100))))
+		must.OK(n.tb, n.Write(kind, useEvent(strings.Repeat("x", 100))))
 	}
 }
 
 func (n *node) files(kind Kind) []File {
 	n.tb.Helper()
 	files, err := ListFiles(n.chainDir(), kind)
-	must(n.tb, err)
+	must.OK(n.tb, err)
 	return files
 }
 
@@ -93,7 +88,7 @@ func (n *node) files(kind Kind) []File {
 func (n *node) records(kind Kind) (all []Record) {
 	n.tb.Helper()
 	held, err := ReadCheckpoints(n.chainDir())
-	must(n.tb, err)
+	must.OK(n.tb, err)
 	var number uint64
 	var hash Hash
 	for _, c := range held {
@@ -103,7 +98,7 @@ func (n *node) records(kind Kind) (all []Record) {
 	}
 	for _, f := range n.files(kind) {
 		text, err := f.Read()
-		must(n.tb, err)
+		must.OK(n.tb, err)
 		if f.First != number+1 {
 			n.tb.Fatalf("%s follows record %d; want it to begin with record %v", f.Path, number, number+1)
 		}
@@ -142,7 +137,7 @@ func (n *node) events(kind Kind, event string) (all []eventFields) {
 	for _, l := range n.records(kind) {
 		if l.Body.IsEvent(event) {
 			all = append(all, eventFields{})
-			must(n.tb, l.Body.Decode(&all[len(all)-1]))
+			must.OK(n.tb, l.Body.Decode(&all[len(all)-1]))
 		}
 	}
 	return all
@@ -159,13 +154,13 @@ func (n *node) wantChainBegan(want string) {
 func edit(tb testing.TB, path string, change func([]byte) []byte) {
 	tb.Helper()
 	text, err := os.ReadFile(path)
-	must(tb, err)
-	must(tb, os.WriteFile(path, change(text), 0o600))
+	must.OK(tb, err)
+	must.OK(tb, os.WriteFile(path, change(text), 0o600))
 }
 
 func copyOf(tb testing.TB, dir string) string {
 	tb.Helper()
 	to := filepath.Join(tb.TempDir(), "audit")
-	must(tb, os.CopyFS(to, os.DirFS(dir)))
+	must.OK(tb, os.CopyFS(to, os.DirFS(dir)))
 	return to
 }

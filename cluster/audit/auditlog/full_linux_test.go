@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"meridian/store/storetest/must"
 )
 
 // Another program keeps the disk full. The audit log must still accept every record. It may free space by evicting old
@@ -17,12 +19,12 @@ func TestAFullDiskRefusesNoLine(t *testing.T) {
 	if err := syscall.Mount("tmpfs", volume, "tmpfs", 0, "size=256k"); err != nil {
 		t.Skip("cannot mount a small file system: ", err)
 	}
-	t.Cleanup(func() { must(t, syscall.Unmount(volume, 0)) })
+	t.Cleanup(func() { must.OK(t, syscall.Unmount(volume, 0)) })
 	n := newNode(t, "a", func(c *Config) { c.Dir, c.FileBytes = filepath.Join(volume, "audit"), 16<<10 })
-	must(t, n.Maintain())
+	must.OK(t, n.Maintain())
 	n.flood(300)
 	other, err := os.Create(filepath.Join(volume, "other"))
-	must(t, err)
+	must.OK(t, err)
 	defer other.Close()
 	for i := range 1000 {
 		for err := error(nil); err == nil; { // Fill any space that the log has freed.
@@ -37,12 +39,12 @@ func TestAFullDiskRefusesNoLine(t *testing.T) {
 			n.clock.Add(int64(maxFileAge))
 		}
 		if i == 500 {
-			must(t, n.Abort())
+			must.OK(t, n.Abort())
 			n.open()
 		}
 		_ = n.Maintain() // Maintenance may fail, as long as writes succeed.
 	}
-	must(t, errors.Join(n.Err(), other.Truncate(0), n.Checkpoint(), n.Maintain()))
+	must.OK(t, errors.Join(n.Err(), other.Truncate(0), n.Checkpoint(), n.Maintain()))
 	if removals := n.events(Uses, EventRemoved); len(removals) == 0 || removals[0].Why != RemovedDiskFull {
 		t.Errorf("the removals are %+v; want the first to be for a full disk", removals)
 	}

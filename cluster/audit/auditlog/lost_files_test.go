@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"meridian/store/storetest/must"
 )
 
 // Another program deletes, truncates or renames the file that the log is writing. The log must notice that, begin a new
@@ -26,16 +28,16 @@ func TestALostOpenFileBeginsANewChain(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, "a")
 			n.fill(Uses, 2)
-			must(t, n.Maintain())
+			must.OK(t, n.Maintain())
 			before := n.Chain()
-			must(t, lose(n.files(Uses)[0].Path))
+			must.OK(t, lose(n.files(Uses)[0].Path))
 			n.fill(Uses, 1)
 			// If the directory was removed, this first attempt fails, because it cannot allocate the next file.
 			_ = n.Maintain()
-			must(t, n.Maintain())
+			must.OK(t, n.Maintain())
 
 			n.fill(Uses, 1)
-			must(t, n.Checkpoint())
+			must.OK(t, n.Checkpoint())
 			if n.Chain() == before {
 				t.Fatalf("the chain is still %s; want a new one", before)
 			}
@@ -51,13 +53,13 @@ func TestALostOpenFileBeginsANewChain(t *testing.T) {
 			}
 			for _, l := range n.records(Changes) {
 				if l.Body.IsEvent(EventFileLost) {
-					must(t, l.Body.Decode(&gap))
+					must.OK(t, l.Body.Decode(&gap))
 				}
 			}
 			if gap.First != before+"/uses/1" || gap.Last < 4 {
 				t.Errorf("the recorded gap is %+v; want First = %q and Last >= 4", gap, before+"/uses/1")
 			}
-			must(t, n.Close())
+			must.OK(t, n.Close())
 			n.open()
 		})
 	}
@@ -67,7 +69,7 @@ func TestALostOpenFileBeginsANewChain(t *testing.T) {
 func TestAgeOfTheOldestRecord(t *testing.T) {
 	n := newNode(t, "a")
 	n.clock.Add(int64(time.Hour))
-	must(t, n.Trim(n.now()))
+	must.OK(t, n.Trim(n.now()))
 	if age := n.Stats(Uses).OldestAge; age != time.Hour {
 		t.Errorf("the age is %v; want %v", age, time.Hour)
 	}
@@ -81,13 +83,13 @@ func TestAnUnreadableOpenFileIsLoggedOnceAndKeepsItsChain(t *testing.T) {
 	chain := n.Chain()
 	file := n.uses.file
 	writeOnly, err := os.OpenFile(file.Path, os.O_WRONLY, 0)
-	must(t, err)
-	must(t, file.fd.Close())
+	must.OK(t, err)
+	must.OK(t, file.fd.Close())
 	file.fd = writeOnly
 
 	for range 2 {
 		n.fill(Uses, 1)
-		must(t, n.Maintain())
+		must.OK(t, n.Maintain())
 	}
 	if n.Chain() != chain || n.Stats(Uses).Lost != 0 {
 		t.Errorf("the chain is %s, with %+v; want still %s, and no lost file", n.Chain(), n.Stats(Uses), chain)
@@ -100,19 +102,19 @@ func TestAnUnreadableOpenFileIsLoggedOnceAndKeepsItsChain(t *testing.T) {
 // Another program removes the whole directory. The log must begin exactly one new chain, and lock the new directory.
 func TestLogRecoversOnceFromARemovedDirectory(t *testing.T) {
 	n := newMemoryNode(t)
-	must(t, os.RemoveAll(n.Dir()))
+	must.OK(t, os.RemoveAll(n.Dir()))
 	_ = n.Maintain() // It cannot allocate the next file in the removed directory.
-	must(t, errors.Join(n.Maintain(), n.Maintain()))
+	must.OK(t, errors.Join(n.Maintain(), n.Maintain()))
 	if got := len(n.events(Changes, EventFileLost)); got != len(Kinds) {
 		t.Errorf("%d lost files are recorded; want one of each kind", got)
 	}
 	chain := n.Chain()
-	must(t, n.Maintain())
+	must.OK(t, n.Maintain())
 	if n.Chain() != chain {
 		t.Errorf("further maintenance began the chain %s; want still %s", n.Chain(), chain)
 	}
 	if second, err := Open(n.config); err == nil {
 		t.Error("a second log could open the directory; want it locked")
-		must(t, second.Abort())
+		must.OK(t, second.Abort())
 	}
 }

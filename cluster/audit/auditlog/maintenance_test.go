@@ -9,6 +9,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"meridian/store/storetest/must"
 )
 
 // flood writes audit records of key uses, with content that compresses poorly. It also maintains the log as a node
@@ -16,10 +18,10 @@ import (
 func (n *node) flood(lines int) {
 	n.tb.Helper()
 	for range lines {
-		must(n.tb, n.Write(Uses, useEvent(rand.Text()+rand.Text())))
+		must.OK(n.tb, n.Write(Uses, useEvent(rand.Text()+rand.Text())))
 		select {
 		case <-n.MaintenanceDue():
-			must(n.tb, errors.Join(n.Maintain(), n.Trim(n.now())))
+			must.OK(n.tb, errors.Join(n.Maintain(), n.Trim(n.now())))
 		default:
 		}
 	}
@@ -28,7 +30,7 @@ func (n *node) flood(lines int) {
 func (n *node) bytesOf(kind Kind) (sum int64) {
 	for _, f := range n.files(kind) {
 		info, err := os.Stat(f.Path)
-		must(n.tb, err)
+		must.OK(n.tb, err)
 		sum += info.Size()
 	}
 	return sum
@@ -49,7 +51,7 @@ func TestUsesAreTrimmedBySizeWithoutEvictingChanges(t *testing.T) {
 		t.Errorf("the files are %v; want only the last uncompressed", files)
 	}
 	last, err := ParseCheckpoint(removals[len(removals)-1].Note)
-	must(t, err)
+	must.OK(t, err)
 	if last.RemovalReason != RemovedByKeep || last.LastRecord != files[0].First-1 {
 		t.Errorf("the last removal is %+v; want the reason %q, up to record %d", last, RemovedByKeep, files[0].First-1)
 	}
@@ -58,7 +60,7 @@ func TestUsesAreTrimmedBySizeWithoutEvictingChanges(t *testing.T) {
 	}
 
 	// After a crash, the node continues the same hash chain, although its oldest files were deleted.
-	must(t, n.Abort())
+	must.OK(t, n.Abort())
 	n.open()
 	n.wantChainBegan(BeganNew)
 	if len(n.records(Uses)) == 0 {
@@ -80,16 +82,16 @@ func TestChangesAreKeptByTime(t *testing.T) {
 
 	// The first file must not be deleted at the last moment before it expires. While the node is sealed, it must not be
 	// deleted even long after that.
-	must(t, errors.Join(n.Maintain(), n.Trim(began.Add(keep+maxFileAge))))
+	must.OK(t, errors.Join(n.Maintain(), n.Trim(began.Add(keep+maxFileAge))))
 	n.sealed.Store(true)
-	must(t, n.Trim(began.Add(10*keep)))
+	must.OK(t, n.Trim(began.Add(10*keep)))
 	if len(n.events(Changes, "use")) != 2 {
 		t.Error("a change was removed before it expired, or while the sealed node could not sign the removal")
 	}
 
 	// Once the node is unsealed, it deletes the first file, which expired one second ago.
 	n.sealed.Store(false)
-	must(t, n.Trim(began.Add(keep+maxFileAge+time.Second)))
+	must.OK(t, n.Trim(began.Add(keep+maxFileAge+time.Second)))
 	removals, left := n.events(Changes, EventRemoved), n.events(Changes, "use")
 	if len(left) != 1 || len(removals) != 1 {
 		t.Errorf("%d changes are left after the removals %+v; want one of each", len(left), removals)
@@ -102,7 +104,7 @@ func TestChangesAreKeptByTime(t *testing.T) {
 func TestUsesOfAFormerChainAreEvictedFirst(t *testing.T) {
 	n := newNode(t, "a", func(c *Config) { c.KeepUses = 20 << 10 })
 	n.flood(20)
-	must(t, n.Close())
+	must.OK(t, n.Close())
 	former := n.chainDir()
 	n.config.Incarnation = []byte("next")
 	n.open()
@@ -111,7 +113,7 @@ func TestUsesOfAFormerChainAreEvictedFirst(t *testing.T) {
 	if changes, _ := ListFiles(former, Changes); len(uses) > 0 || len(changes) == 0 {
 		t.Errorf("the former chain has the uses %v and the changes %v; want only changes", uses, changes)
 	}
-	must(t, n.Trim(n.now().Add(2*DefaultKeepChanges)))
+	must.OK(t, n.Trim(n.now().Add(2*DefaultKeepChanges)))
 	if _, err := os.Stat(former); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("Stat returned %v; want os.ErrNotExist", err)
 	}
@@ -133,7 +135,7 @@ func TestUsesAreEvictedBeforeTheDiskIsTooFullForWrites(t *testing.T) {
 		{0, n.config.FileBytes, 3 * n.config.FileBytes},
 	} {
 		n.free.Store(c.free)
-		must(t, n.Trim(n.now()))
+		must.OK(t, n.Trim(n.now()))
 		if left := n.bytesOf(Uses); left < c.minLeft || left > c.maxLeft {
 			t.Errorf("with %d bytes free, %d bytes of uses are left; want %d to %d", c.free, left, c.minLeft, c.maxLeft)
 		}
@@ -151,8 +153,8 @@ func TestCompressionDropsThePreallocatedZerosAtTheEnd(t *testing.T) {
 	n := newNode(t, "a")
 	for _, c := range []struct{ text, zeros int }{{0, 0}, {0, 9}, {9, 0}, {9, 40 << 10}, {200 << 10, 16 << 10}} {
 		f, want := File{Path: filepath.Join(t.TempDir(), "f")}, bytes.Repeat([]byte{'x'}, c.text)
-		must(t, os.WriteFile(f.Path, slices.Concat(want, make([]byte, c.zeros)), 0o600))
-		must(t, n.compress(streamFile{File: f}))
+		must.OK(t, os.WriteFile(f.Path, slices.Concat(want, make([]byte, c.zeros)), 0o600))
+		must.OK(t, n.compress(streamFile{File: f}))
 		if got, err := f.Read(); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("%+v: Read returned %d bytes, %v; want the %d bytes that were written and no error",
 				c, len(got), err, len(want))

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 	"unicode"
+
+	"meridian/store/storetest/must"
 )
 
 // The hash and CRC of goldenLine were computed by independent implementations.
@@ -57,7 +59,7 @@ func signedCheckpoints(tb testing.TB) []Checkpoint {
 	for i := range all {
 		var err error
 		all[i], err = testKey(tb, 1).SignCheckpoint(all[i])
-		must(tb, err)
+		must.OK(tb, err)
 	}
 	return all
 }

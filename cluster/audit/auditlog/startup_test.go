@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"meridian/store/storetest/must"
 )
 
 // The log is reopened after a clean close, a crash (Abort) and another clean close. It must keep its hash chain and all
@@ -16,7 +18,7 @@ func TestRestartContinuesTheChain(t *testing.T) {
 	chain := n.Chain()
 	for round, end := range []func(*Log) error{(*Log).Close, (*Log).Abort, (*Log).Close} {
 		n.fill(Uses, 30)
-		must(t, errors.Join(n.Maintain(), end(n.Log)))
+		must.OK(t, errors.Join(n.Maintain(), end(n.Log)))
 		n.open()
 		if started := n.events(Changes, EventStarted); n.Chain() != chain || started[round+1].AfterCrash != (round == 1) {
 			t.Errorf("round %d: got the chain %s and the start events %+v; "+
@@ -32,9 +34,9 @@ func TestRestartContinuesTheChain(t *testing.T) {
 func TestCloseWritesCheckpointsForAllRecords(t *testing.T) {
 	n := newNode(t, "a")
 	n.fill(Uses, 3)
-	must(t, n.Close())
+	must.OK(t, n.Close())
 	held, err := ReadCheckpoints(n.chainDir())
-	must(t, err)
+	must.OK(t, err)
 	for i, kind := range Kinds {
 		lines := n.records(kind)
 		if last := lines[len(lines)-1]; held[i].LastRecord != last.Number || held[i].Hash != last.Hash {
@@ -48,9 +50,9 @@ func TestCloseWritesCheckpointsForAllRecords(t *testing.T) {
 func unsynced(t *testing.T) (*node, []File) {
 	n := newNode(t, "a")
 	n.fill(Uses, 3)
-	must(t, n.Checkpoint())
+	must.OK(t, n.Checkpoint())
 	n.fill(Uses, 20)
-	must(t, n.Abort())
+	must.OK(t, n.Abort())
 	files := n.files(Uses)
 	if len(files) != 2 {
 		t.Fatalf("%d files; want 2", len(files))
@@ -103,7 +105,7 @@ func TestStartReportsTheLossOfUnsyncedRecords(t *testing.T) {
 			chain := n.Chain()
 			edit(t, files[0].Path, c.damage)
 			if !c.keepSecondFile {
-				must(t, os.Remove(files[1].Path))
+				must.OK(t, os.Remove(files[1].Path))
 			}
 			n.config.BootID = c.bootID
 			n.open()
@@ -113,7 +115,7 @@ func TestStartReportsTheLossOfUnsyncedRecords(t *testing.T) {
 			if lost := n.events(Uses, EventLost); !slices.Equal(lost, []eventFields{c.want}) {
 				t.Errorf("the reported losses are %+v; want only %+v", lost, c.want)
 			}
-			must(t, n.Abort())
+			must.OK(t, n.Abort())
 			n.open()
 			if got := len(n.events(Uses, EventLost)); got != 1 {
 				t.Errorf("after another start, %d losses are reported; want still 1", got)
@@ -155,7 +157,7 @@ func TestStartDoesNotRepairSignedRecords(t *testing.T) {
 func (n *node) follows() (ids []string) {
 	for _, event := range n.events(Changes, EventFollows) {
 		c, err := ParseCheckpoint(event.Note)
-		must(n.tb, err)
+		must.OK(n.tb, err)
 		ids = append(ids, RecordID(c.Stream, c.LastRecord))
 	}
 	return ids
@@ -166,13 +168,13 @@ func (n *node) follows() (ids []string) {
 func TestAnotherDiskOrNodeHasAnotherChain(t *testing.T) {
 	n := newNode(t, "a")
 	for _, change := range []func(){func() { n.config.Incarnation = []byte("next") }, func() { n.config.Node = "b" }} {
-		must(t, n.Close())
+		must.OK(t, n.Close())
 		old := n.Chain()
 		change()
 		n.clock.Add(-1e9) // The new chain must sort last, even though the clock goes back.
 		n.open()
 		chains, err := ListChains(n.config.Dir)
-		must(t, err)
+		must.OK(t, err)
 		if n.Chain() == old {
 			t.Errorf("the chain is still %s; want a new one", old)
 		}
@@ -191,11 +193,11 @@ func TestFormerChainEndsWithARecordOfItsLoss(t *testing.T) {
 	edit(t, files[1].Path, func(b []byte) []byte { return b[:len(b)-9] })
 	n.config.Node, n.config.BootID = "b", "second"
 	n.open()
-	must(t, n.Maintain())
+	must.OK(t, n.Maintain())
 	text, err := files[1].Read()
-	must(t, err)
+	must.OK(t, err)
 	last, err := files[1].lastHashedRecord()
-	must(t, err)
+	must.OK(t, err)
 	if last.Number != 25 || !last.Body.IsEvent(EventLost) {
 		t.Errorf("the chain ends with record %d, %s; want a loss as record 25", last.Number, last.Body)
 	}

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"meridian/store/storetest/must"
 )
 
 // watchedNode returns a node whose audit log runs its method Watch, which detects a failed disk, until the test ends.
@@ -65,7 +67,7 @@ func TestHungWriteReleasesEveryCaller(t *testing.T) {
 		}
 		release()
 		time.Sleep(2 * probeInterval)
-		must(t, errors.Join(n.Err(), n.Write(Uses, useEvent("healed"))))
+		must.OK(t, errors.Join(n.Err(), n.Write(Uses, useEvent("healed"))))
 		if queued := len(n.events(Uses, "use")) - 1; queued > 20 {
 			t.Errorf("%d records were queued; want at most two groups of 10", queued)
 		}
@@ -101,7 +103,7 @@ func TestSlowWritesSucceed(t *testing.T) {
 		})
 		n := watchedNode(t, syncAlways)
 		n.fill(Uses, 10)
-		must(t, n.Err())
+		must.OK(t, n.Err())
 	})
 }
 
@@ -132,7 +134,7 @@ func TestIdleLogNoticesAReadOnlyDisk(t *testing.T) {
 			t.Errorf("after some probes: %d records, %v; want the log unchanged", got, n.Err())
 		}
 		readOnly, err := os.Open(n.uses.file.Path)
-		must(t, err)
+		must.OK(t, err)
 		n.uses.writeMu.Lock()
 		defer n.uses.file.fd.Close()
 		n.uses.file.fd = readOnly
@@ -149,10 +151,10 @@ func TestIdleLogNoticesAReadOnlyDisk(t *testing.T) {
 func TestProbeLeavesATruncatedFileAlone(t *testing.T) {
 	n := newNode(t, "a")
 	path := n.uses.file.Path
-	must(t, os.Truncate(path, 0))
-	must(t, n.uses.probe())
+	must.OK(t, os.Truncate(path, 0))
+	must.OK(t, n.uses.probe())
 	info, err := os.Stat(path)
-	must(t, err)
+	must.OK(t, err)
 	if info.Size() != 0 {
 		t.Errorf("the file has %d bytes after the probe; want 0", info.Size())
 	}
@@ -164,8 +166,8 @@ func TestRecordsAreAcceptedForFiveMinutesWithoutASync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stall := stallableSyncs(t)
 		n := watchedNode(t)
-		must(t, errors.Join(n.Checkpoint(), n.Checkpoint())) // the second call syncs the records that the first has written
-		time.Sleep(6 * time.Minute)                          // Idle time does not count towards the five minutes.
+		must.OK(t, errors.Join(n.Checkpoint(), n.Checkpoint())) // the second call syncs the records that the first has written
+		time.Sleep(6 * time.Minute)                             // Idle time does not count towards the five minutes.
 		release := stall()
 		defer release()
 		n.fill(Uses, 1)
@@ -180,7 +182,7 @@ func TestRecordsAreAcceptedForFiveMinutesWithoutASync(t *testing.T) {
 			t.Errorf("Write returned %v; want errNotSynced", err)
 		}
 		release()
-		must(t, errors.Join(<-checkpointed, n.Maintain()))
+		must.OK(t, errors.Join(<-checkpointed, n.Maintain()))
 		time.Sleep(time.Minute)
 		n.fill(Uses, 1)
 	})

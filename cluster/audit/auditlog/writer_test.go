@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"meridian/store/durable"
+	"meridian/store/storetest/must"
 )
 
 // Eight goroutines write records while another compresses and trims the files. Every tenth record is looked up right
@@ -42,7 +43,7 @@ func TestRecordIsInTheFileWhenItsWriteReturns(t *testing.T) {
 		}
 	})
 	wg.Wait()
-	must(t, n.Maintain())
+	must.OK(t, n.Maintain())
 	if got := len(n.events(Uses, "use")); got != writers*each {
 		t.Errorf("%d records; want %d", got, writers*each)
 	}
@@ -123,7 +124,7 @@ func TestWriteNeedsNoAllocationAndSyncsOnlyIfConfigured(t *testing.T) {
 	var syncs atomic.Int32
 	onSync(t, func() error { syncs.Add(1); return nil })
 	n, body := newNode(t, "a", func(c *Config) { c.FileBytes = 1 << 20 }), useEvent("x")
-	allocations := testing.AllocsPerRun(100, func() { must(t, n.Write(Uses, body)) })
+	allocations := testing.AllocsPerRun(100, func() { must.OK(t, n.Write(Uses, body)) })
 	if allocations > 0 || syncs.Load() > 0 {
 		t.Errorf("got %v allocations and %d syncs; want none", allocations, syncs.Load())
 	}
@@ -163,7 +164,7 @@ func TestWritesFailWhileSyncsFailAndResumeAfterwards(t *testing.T) {
 		t.Error("a checkpoint covers records that were not synced")
 	}
 	broken.Store(false)
-	must(t, errors.Join(n.Maintain(), n.Err(), n.Write(Changes, useEvent("later"))))
+	must.OK(t, errors.Join(n.Maintain(), n.Err(), n.Write(Changes, useEvent("later"))))
 
 	// The first four records precede the error: two that the log wrote when it opened, and two from fill.
 	var bodies []string
@@ -185,13 +186,13 @@ func TestAGroupThatFailedIsWrittenLater(t *testing.T) {
 	n := newNode(t, "a")
 	file := n.uses.file
 	readOnly, err := os.Open(file.Path)
-	must(t, err)
+	must.OK(t, err)
 	file.fd, readOnly = readOnly, file.fd
 	if n.Write(Uses, useEvent("x")) == nil || n.Err() == nil {
 		t.Fatal("a write to a read-only file was not reported as an error")
 	}
 	file.fd, readOnly = readOnly, file.fd
-	must(t, errors.Join(readOnly.Close(), n.Maintain()))
+	must.OK(t, errors.Join(readOnly.Close(), n.Maintain()))
 	n.fill(Uses, 1)
 	if got := len(n.events(Uses, "use")); got != 2 {
 		t.Errorf("the log has %d uses; want 2, including the one that failed at first", got)
@@ -206,7 +207,7 @@ func TestLogLocksItsDirectoryAndRejectsWritesOnceClosed(t *testing.T) {
 	if _, err := Open(n.config); err == nil {
 		t.Error("a second Open of the same directory succeeded")
 	}
-	must(t, n.Close())
+	must.OK(t, n.Close())
 	if err := n.WriteOrQueue(Uses, useEvent("x")); !errors.Is(err, ErrClosed) {
 		t.Errorf("WriteOrQueue returned %v; want ErrClosed", err)
 	}
@@ -225,10 +226,10 @@ func TestRecordCountsAsSyncedOnlyIfAnFsyncCoveredIt(t *testing.T) {
 				return nil
 			}
 			text, err := os.ReadFile(file.Name())
-			must(t, err)
+			must.OK(t, err)
 			for line := range bytes.Lines(bytes.TrimRight(text, "\x00")) {
 				r, err := ParseRecord(line)
-				must(t, err)
+				must.OK(t, err)
 				if r.Number == covered+1 {
 					covered++
 				}
@@ -252,7 +253,7 @@ func TestRecordCountsAsSyncedOnlyIfAnFsyncCoveredIt(t *testing.T) {
 			for range 2 { // the second call finds only the record that overlapped the first
 				written := n.Stats(Uses).Records
 				_, last, err := n.Sync(Uses)
-				must(t, err)
+				must.OK(t, err)
 				wantCovered("Sync", max(last, written))
 				wantCovered("the count of synced records", n.uses.synced.Load())
 			}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"meridian/crypto"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -25,7 +26,7 @@ func TestFloodOfCountersCausesAnEarlySaveAndOneGap(t *testing.T) {
 		}
 	}
 	for range 2 {
-		must(t, c.runExclusive(t.Context(), func() error { return nil }))
+		must.OK(t, c.runExclusive(t.Context(), func() error { return nil }))
 		if got := time.UnixMilli(c.meta.since); !got.Equal(began) {
 			t.Errorf("at %v, the counts are complete since %v; want %v", r.now, got, began)
 		}

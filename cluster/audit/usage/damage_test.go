@@ -8,6 +8,7 @@ import (
 
 	"meridian/crypto"
 	"meridian/store/storetest/damage"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -22,9 +23,9 @@ func TestCountingContinuesAfterADamagedPage(t *testing.T) {
 		}
 	}
 	count()
-	must(t, n.runExclusive(t.Context(), n.save))
+	must.OK(t, n.runExclusive(t.Context(), n.save))
 	good, err := os.ReadFile(n.cfg.Path)
-	must(t, err)
+	must.OK(t, err)
 	lost := 0
 	goodCommit := n.lastCommit
 	for seed := range uint64(tier.Size(1, 5)) {
@@ -70,16 +71,16 @@ func TestDamageNeverMakesAUsedKeyLookUnused(t *testing.T) {
 			t.Run(name+" before a "+next, func(t *testing.T) {
 				r := newRegion(t, 1)
 				n := r.nodes[0]
-				must(t, n.save())
+				must.OK(t, n.save())
 				n.Count(used, v1, "app", 1, r.now)
 				if next == "start" {
 					n.Close()
 				} else {
-					must(t, n.runExclusive(t.Context(), n.save))
+					must.OK(t, n.runExclusive(t.Context(), n.save))
 				}
 				file, err := os.ReadFile(n.cfg.Path)
-				must(t, err)
-				must(t, os.WriteFile(n.cfg.Path, change(file), 0o600))
+				must.OK(t, err)
+				must.OK(t, os.WriteFile(n.cfg.Path, change(file), 0o600))
 				switch next {
 				case "start":
 					r.restart(n, 1)

@@ -10,6 +10,7 @@ import (
 
 	"meridian/cluster/node"
 	"meridian/crypto"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -25,7 +26,7 @@ func TestDaysAndLastUsesOfAllNodes(t *testing.T) {
 	a.Count(key, v2, "app", 1, began)
 	a.Count(key, v1, "job", 4, began)
 	a.Count(other, v1, "app", 7, expired)
-	must(t, a.runExclusive(t.Context(), a.save))
+	must.OK(t, a.runExclusive(t.Context(), a.save))
 	a.Count(key, v1, "app", 1, began)
 	b.Count(key, v1, "app", 1, began.Add(time.Minute))
 	b.Count(key, v1, "cron", 3, began)
@@ -68,7 +69,7 @@ func TestResponseWithoutDaysKeepsItsTotals(t *testing.T) {
 		Uses:     []KeyUsage{{Who: "app", Key: key, Calls: 5000, Last: began.Unix()}},
 		Versions: []versionUse{{v1[:], began.Unix()}},
 	})
-	must(t, err)
+	must.OK(t, err)
 	r := mergeResponses(Query{Key: &key, WithDays: true}, []node.PeerResponse{{Node: "old", Answer: response}})
 	if len(r.Uses) != 1 || r.Uses[0].Calls != 5000 || r.Last.Unix() != began.Unix() || !r.LastUse(v1).Equal(r.Last) {
 		t.Errorf("the report is %+v; want 5000 calls, and their time as the last use", r)

@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"meridian/store/storetest/must"
 )
 
 // Saving the key usage counters takes several transactions. A file size limit makes the save fail after some have
@@ -18,21 +20,21 @@ func TestSaveThatFillsTheDiskCountsNothingTwice(t *testing.T) {
 	n.countKeys(t, counters, 1, began)
 	n.meta.closedBy = 1 // asks the save to mark the file as cleanly closed, as at a shutdown
 	var limit syscall.Rlimit
-	must(t, syscall.Getrlimit(syscall.RLIMIT_FSIZE, &limit))
-	must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: 2 << 20, Max: limit.Max}))
+	must.OK(t, syscall.Getrlimit(syscall.RLIMIT_FSIZE, &limit))
+	must.OK(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: 2 << 20, Max: limit.Max}))
 	err := n.save()
-	must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &limit))
+	must.OK(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &limit))
 	if err == nil || len(n.unsaved) == counters || n.savedMeta.closedBy != 0 {
 		t.Fatalf("got %v, %d unsaved and %+v; want an error after some steps, and no clean close", err, len(n.unsaved), n.savedMeta)
 	}
 	n.wantCalls(t, counters)
-	must(t, n.save())
+	must.OK(t, n.save())
 	n.wantCalls(t, counters)
 }
 
 func cpuTime(tb testing.TB) time.Duration {
 	var usage syscall.Rusage
-	must(tb, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
+	must.OK(tb, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
@@ -43,7 +45,7 @@ func usedDaily(b *testing.B, keys, days int) *fakeNode {
 	n.Close()
 	for d := range days {
 		n.countKeys(b, keys, 1, began.Add(time.Duration(d+1-days)*day))
-		must(b, n.save())
+		must.OK(b, n.save())
 	}
 	return n
 }
@@ -54,13 +56,13 @@ func BenchmarkSaveAfterAMonth(b *testing.B) {
 	const keys = 100_000
 	nodes := []*fakeNode{usedDaily(b, keys, 3), usedDaily(b, keys, 32)}
 	// Deleting the oldest day leaves 31 days, and a long list of free pages in bbolt.
-	must(b, nodes[1].deleteDay(b.Context(), dayBucketName(dayOf(began)-31)))
+	must.OK(b, nodes[1].deleteDay(b.Context(), dayBucketName(dayOf(began)-31)))
 	var spent [2]time.Duration
 	for b.Loop() {
 		for i, n := range nodes {
 			n.countKeys(b, keys, 100, began)
 			before := cpuTime(b)
-			must(b, n.save())
+			must.OK(b, n.save())
 			spent[i] += cpuTime(b) - before
 		}
 	}
@@ -82,6 +84,6 @@ func BenchmarkSaveMemory(b *testing.B) {
 		metrics.Read(samples)
 		peak = max(peak, samples[0].Value.Uint64()-samples[1].Value.Uint64())
 	}
-	must(b, <-done)
+	must.OK(b, <-done)
 	b.ReportMetric(float64(peak>>20), "MiB")
 }

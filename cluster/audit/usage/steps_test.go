@@ -14,16 +14,17 @@ import (
 
 	"meridian/crypto"
 	"meridian/store/boltfile"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
 // countKeys counts one call for each of the keys 0, stride, 2*stride and so on, below keys. It saves whenever the buffer
 // of unsaved counters is half full.
 func (n *fakeNode) countKeys(tb testing.TB, keys, stride int, at time.Time) {
-	must(tb, n.runExclusive(tb.Context(), func() error {
+	must.OK(tb, n.runExclusive(tb.Context(), func() error {
 		for i := 0; i < keys; i += stride {
 			if len(n.unsaved) == MaxUnsaved/2 {
-				must(tb, n.save())
+				must.OK(tb, n.save())
 			}
 			sum := sha256.Sum256(fmt.Append(nil, i))
 			name := counterKey{crypto.KeyID(sum[:]), v1, "application", dayOf(at)}
@@ -37,7 +38,7 @@ func (n *fakeNode) countKeys(tb testing.TB, keys, stride int, at time.Time) {
 func (n *fakeNode) wantCalls(t *testing.T, want uint64) {
 	t.Helper()
 	var got uint64
-	must(t, n.view(func(tx *fileTx) error {
+	must.OK(t, n.view(func(tx *fileTx) error {
 		return tx.versions.scan(nil, func(_ []byte, stats useStats) bool {
 			got += stats.calls
 			return true
@@ -52,7 +53,7 @@ func (n *fakeNode) wantCalls(t *testing.T, want uint64) {
 }
 
 func (n *fakeNode) txID(t *testing.T) (id int) {
-	must(t, n.view(func(tx *fileTx) error {
+	must.OK(t, n.view(func(tx *fileTx) error {
 		id = tx.id
 		return nil
 	}))
@@ -64,10 +65,10 @@ func (n *fakeNode) txID(t *testing.T) (id int) {
 func TestSaveTakesBoundedSteps(t *testing.T) {
 	for counters, want := range map[int]int{countersPerStep: 1, countersPerStep + 1: 2, 3 * countersPerStep: 3} {
 		n := newRegion(t, 1).nodes[0]
-		must(t, n.save())
+		must.OK(t, n.save())
 		before := n.txID(t)
 		n.countKeys(t, counters, 1, began)
-		must(t, n.save())
+		must.OK(t, n.save())
 		if got := n.txID(t) - before; got != want || len(n.unsaved) > 0 {
 			t.Errorf("%d counters: got %d commits, and %d unsaved; want %d and none", counters, got, len(n.unsaved), want)
 		}
@@ -82,27 +83,27 @@ func TestCommitWhoseLastSyncFailsIsCountedOnce(t *testing.T) {
 	n := newRegion(t, 1).nodes[0]
 	n.countKeys(t, 10, 1, began)
 	counters := maps.Clone(n.unsaved)
-	must(t, n.save())
+	must.OK(t, n.save())
 	// Simulate the error: mark the committed transaction as failed, and its counters as still unsaved.
 	n.failedStep = &saveStep{txID: n.txID(t), counters: counters}
 	n.unsaved = maps.Clone(counters)
 	n.countKeys(t, 3, 1, began)
-	must(t, n.save())
+	must.OK(t, n.save())
 	n.wantCalls(t, 13)
 }
 
 func TestLargeDayIsDeletedInSeveralTransactions(t *testing.T) {
 	n := newRegion(t, 1).nodes[0]
 	n.countKeys(t, rowsPerStep/2+1, 1, began) // Each counter takes two rows, so these exceed one transaction's limit.
-	must(t, n.save())
+	must.OK(t, n.save())
 	before := n.txID(t)
-	must(t, n.deleteDay(t.Context(), dayBucketName(dayOf(began))))
+	must.OK(t, n.deleteDay(t.Context(), dayBucketName(dayOf(began))))
 	batch, err := n.nextSweepBatch()
-	must(t, err)
+	must.OK(t, err)
 	if commits := n.txID(t) - before; commits != 2 || batch.oldestDay != nil {
 		t.Errorf("got %d commits and the day %v; want 2 and none", commits, batch.oldestDay)
 	}
-	must(t, boltfile.Inspect(n.cfg.Path, func(_ *bbolt.Tx, pages *boltfile.Pages) error { return pages.Check(t.Context()) }))
+	must.OK(t, boltfile.Inspect(n.cfg.Path, func(_ *bbolt.Tx, pages *boltfile.Pages) error { return pages.Check(t.Context()) }))
 }
 
 // A row of an earlier day is corrupted. A save of the next day's counts succeeds, but the full verification must find
@@ -111,14 +112,14 @@ func TestVerifyFindsDamageThatNoSaveTouches(t *testing.T) {
 	n := newRegion(t, 1).nodes[0]
 	n.countKeys(t, rowsPerStep/2, 1, began)
 	n.Count(key, v1, "last user", 1, began)
-	must(t, n.runExclusive(t.Context(), n.save))
-	must(t, n.verify(t.Context()))
+	must.OK(t, n.runExclusive(t.Context(), n.save))
+	must.OK(t, n.verify(t.Context()))
 	text, err := os.ReadFile(n.cfg.Path)
-	must(t, err)
+	must.OK(t, err)
 	// In the database, a row that counts a user's calls has the key "u" followed by the user's name.
-	must(t, os.WriteFile(n.cfg.Path, bytes.ReplaceAll(text, []byte("ulast user"), []byte("ulast uses")), 0o600))
+	must.OK(t, os.WriteFile(n.cfg.Path, bytes.ReplaceAll(text, []byte("ulast user"), []byte("ulast uses")), 0o600))
 	n.countKeys(t, 10, 1, began.Add(day))
-	must(t, n.save())
+	must.OK(t, n.save())
 	if err := n.verify(t.Context()); !errors.Is(err, errCorrupt) {
 		t.Errorf("got %v; want %v", err, errCorrupt)
 	}
@@ -130,7 +131,7 @@ func TestLongVerificationSavesBetweenItsSteps(t *testing.T) {
 	tier.Slow(t)
 	n := newRegion(t, 1).nodes[0]
 	n.countKeys(t, MaxUnsaved/2, 1, began)
-	must(t, n.verify(t.Context()))
+	must.OK(t, n.verify(t.Context()))
 	if len(n.unsaved) > 0 {
 		t.Errorf("got %d unsaved counters; want none", len(n.unsaved))
 	}
@@ -141,15 +142,15 @@ func TestLongVerificationSavesBetweenItsSteps(t *testing.T) {
 func TestSweepDetectsABranchPageThatHidesRows(t *testing.T) {
 	n := newRegion(t, 1).nodes[0]
 	n.countKeys(t, 500, 1, began)
-	must(t, n.save())
+	must.OK(t, n.save())
 	text, err := os.ReadFile(n.cfg.Path)
-	must(t, err)
-	must(t, n.view(func(tx *fileTx) error {
+	must.OK(t, err)
+	must.OK(t, n.view(func(tx *fileTx) error {
 		const countOffset = 10
 		text[int(tx.versions.bucket.Root())*os.Getpagesize()+countOffset]--
 		return nil
 	}))
-	must(t, os.WriteFile(n.cfg.Path, text, 0o600))
+	must.OK(t, os.WriteFile(n.cfg.Path, text, 0o600))
 	if _, err := n.nextSweepBatch(); !errors.Is(err, boltfile.ErrCorrupt) {
 		t.Errorf("got %v; want %v", err, boltfile.ErrCorrupt)
 	}
@@ -158,7 +159,7 @@ func TestSweepDetectsABranchPageThatHidesRows(t *testing.T) {
 // The file does not exist before the first save, or after it was found corrupt. Maintenance then has nothing to do.
 func TestNoStepRunsWithoutAFile(t *testing.T) {
 	n := newRegion(t, 1).nodes[0]
-	must(t, n.runSteps(t.Context(), true, func(*fileTx) (bool, error) {
+	must.OK(t, n.runSteps(t.Context(), true, func(*fileTx) (bool, error) {
 		t.Error("a step ran; want none")
 		return false, nil
 	}))

@@ -21,6 +21,8 @@ import (
 	"meridian/store"
 	"meridian/store/storepb"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
+	"meridian/store/storetest/testcmd"
 )
 
 const day = 24 * time.Hour
@@ -48,24 +50,14 @@ type fakeNode struct {
 
 func newRegion(tb testing.TB, nodes int) *region {
 	s, err := store.Open(store.Config{Path: filepath.Join(memdir.New(tb), "state.db")})
-	must(tb, err)
-	tb.Cleanup(func() { must(tb, s.Close()) })
+	must.OK(tb, err)
+	tb.Cleanup(func() { must.OK(tb, s.Close()) })
 	r := &region{tb: tb, store: s, now: began}
-	r.apply(&storepb.Command{Body: &storepb.Command_InitRegion{InitRegion: &storepb.InitRegion{
-		ClusterId: key[:], DataEpoch: key[:], Region: "r", Account: "1", FeatureLevel: store.FeatureLevel,
-		Keyrings: []*storepb.WrappedKeyring{{Provider: "p", KeyId: "k", Ciphertext: []byte("c")}}, Canary: []byte("c"),
-	}}})
+	r.apply(testcmd.InitRegion(store.FeatureLevel))
 	for range nodes {
 		r.join()
 	}
 	return r
-}
-
-func must(tb testing.TB, err error) {
-	tb.Helper()
-	if err != nil {
-		tb.Fatal(err)
-	}
 }
 
 func (r *region) apply(c *storepb.Command) {
@@ -75,7 +67,7 @@ func (r *region) apply(c *storepb.Command) {
 	c.Id = binary.BigEndian.AppendUint64(make([]byte, 8), r.index)
 	c.StampUnixMs = r.now.UnixMilli()
 	data, err := proto.Marshal(c)
-	must(r.tb, err)
+	must.OK(r.tb, err)
 	results, err := r.store.Apply([]store.Entry{{Index: r.index, Term: 1, Kind: store.Command, Data: data}})
 	if err != nil || results[0].Code != storepb.Code_OK {
 		r.tb.Fatalf("Apply returned %+v, %v; want OK", results, err)
@@ -149,7 +141,7 @@ func (r *region) QueryPeers(ctx context.Context, _ node.Topic, question []byte) 
 func (r *region) gather(q Query) *Report {
 	r.tb.Helper()
 	report, err := Gather(context.Background(), r, q)
-	must(r.tb, err)
+	must.OK(r.tb, err)
 	return report
 }
 
@@ -178,7 +170,7 @@ func TestReportAddsUpSavedAndUnsavedCountsOfAllNodes(t *testing.T) {
 	for range 2 {
 		a.Count(key, v1, "app", 1, began)
 		a.Count(other, v1, "app", 7, began)
-		must(t, a.runExclusive(t.Context(), a.save))
+		must.OK(t, a.runExclusive(t.Context(), a.save))
 	}
 	a.Count(key, v2, "app", 500, began.Add(time.Second))
 	b.Count(key, v1, "app", 1, began.Add(-day))
@@ -219,7 +211,7 @@ func TestEventsThatMayLoseCountsLeaveAGap(t *testing.T) {
 		return func(r *region, n *fakeNode) {
 			n.Close()
 			text, err := os.ReadFile(n.cfg.Path)
-			must(r.tb, errors.Join(err, os.WriteFile(n.cfg.Path, f(text), 0o600)))
+			must.OK(r.tb, errors.Join(err, os.WriteFile(n.cfg.Path, f(text), 0o600)))
 			r.restart(n, 1)
 		}
 	}
@@ -239,10 +231,10 @@ func TestEventsThatMayLoseCountsLeaveAGap(t *testing.T) {
 		}, "app:2", true},
 		"a file that is removed between runs": {func(r *region, n *fakeNode) {
 			n.Close()
-			must(r.tb, os.Remove(n.cfg.Path))
+			must.OK(r.tb, os.Remove(n.cfg.Path))
 			r.restart(n, 1)
 		}, "", true},
-		"a file that is removed during a run": {func(r *region, n *fakeNode) { must(r.tb, os.Remove(n.cfg.Path)) }, "app:1", true},
+		"a file that is removed during a run": {func(r *region, n *fakeNode) { must.OK(r.tb, os.Remove(n.cfg.Path)) }, "app:1", true},
 		"an empty file":                       {damage(func([]byte) []byte { return nil }), "", true},
 		"a truncated file":                    {damage(func(b []byte) []byte { return b[:2*os.Getpagesize()] }), "", true},
 		"a corrupt name of a user": {damage(func(b []byte) []byte {
@@ -253,7 +245,7 @@ func TestEventsThatMayLoseCountsLeaveAGap(t *testing.T) {
 			r := newRegion(t, 1)
 			n := r.nodes[0]
 			n.Count(key, v1, "app", 1, began)
-			must(t, n.runExclusive(t.Context(), n.save))
+			must.OK(t, n.runExclusive(t.Context(), n.save))
 			n.Count(key, v1, "app", 1, began)
 			tt.happens(r, n)
 			since := always
@@ -287,7 +279,7 @@ func TestRemovalOfANodeLeavesAGap(t *testing.T) {
 		r.setMemberRole(2, storepb.Seat_REMOVED)
 	}
 	r.want("", began)
-	must(t, r.nodes[0].maintain(t.Context()))
+	must.OK(t, r.nodes[0].maintain(t.Context()))
 	r.now = r.now.Add(day)
 	// A node that joins a day later learns of the removal only then. The report must still say that its counts are
 	// complete since the removal, and not just since the new node joined.
@@ -298,7 +290,7 @@ func TestRemovalOfANodeLeavesAGap(t *testing.T) {
 // A backup has no usage counts. After a restore, a report must say that its counts are complete only since that time.
 func TestARestoreLeavesAGap(t *testing.T) {
 	r := newRegion(t, 1)
-	must(t, r.store.ForceNewCluster(&store.NewClusterConfig{
+	must.OK(t, r.store.ForceNewCluster(&store.NewClusterConfig{
 		DataEpoch: other[:], Index: 9, Term: 2, At: began.Add(day), Roster: new(storepb.Roster),
 	}))
 	r.want("", began.Add(day))
@@ -316,9 +308,9 @@ func TestMaintenanceDeletesOldDaysAndTheCountsOfDestroyedKeys(t *testing.T) {
 	// wantKept runs maintenance, and checks how many key versions the file has, and whether it has any daily counts.
 	wantKept := func(wantVersions int, wantDay bool) {
 		t.Helper()
-		must(t, n.maintain(t.Context()))
+		must.OK(t, n.maintain(t.Context()))
 		s, err := n.nextSweepBatch()
-		must(t, err)
+		must.OK(t, err)
 		if hasDay := s.oldestDay != nil; len(s.versions) != wantVersions || hasDay != wantDay {
 			t.Errorf("the file has %d versions, and daily counts: %v; want %d and %v",
 				len(s.versions), hasDay, wantVersions, wantDay)
@@ -349,7 +341,7 @@ func TestASaveThatFailsLosesNothing(t *testing.T) {
 	r := newRegion(t, 1)
 	n := r.nodes[0]
 	n.Count(key, v1, "app", 1, began)
-	must(t, n.runExclusive(t.Context(), n.save))
+	must.OK(t, n.runExclusive(t.Context(), n.save))
 	n.Count(key, v1, "app", 1, began)
 	err := n.runExclusive(t.Context(), func() error {
 		return n.transact(true, func(*fileTx) error { return errors.New("file resize error: no space left on device") })

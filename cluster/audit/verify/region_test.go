@@ -15,24 +15,13 @@ import (
 
 	"meridian/cluster/audit/auditlog"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
 )
 
 var nodes = []string{"n1", "n2", "n3"}
 
 // reportDigest is the SHA-256 of the line "report".
 const reportDigest = "331d26d6d8f862e46ba900811be8a7a1e4dbaa229b14c99becfd5e5151490d95"
-
-func must[T any](v T, err error) T {
-	check(err)
-	return v
-}
-
-// check panics on an error during test setup.
-func check(err error) {
-	if err != nil {
-		panic(err)
-	}
-}
 
 // region writes audit logs as nodes do. It is deterministic: the same calls produce the same bytes.
 type region struct {
@@ -46,7 +35,7 @@ type region struct {
 
 func newRegion(dir string, seed byte) *region {
 	r := &region{dir: dir, now: time.Date(2026, 12, 1, 8, 0, 0, 0, time.UTC), boot: "first", logs: map[string]*auditlog.Log{}}
-	r.key = must(auditlog.NewSigningKey("cn-test", bytes.Repeat([]byte{seed}, 32)))
+	r.key = must.Get(auditlog.NewSigningKey("cn-test", bytes.Repeat([]byte{seed}, 32)))
 	for _, node := range nodes {
 		r.open(node, 1)
 	}
@@ -54,7 +43,7 @@ func newRegion(dir string, seed byte) *region {
 }
 
 func (r *region) open(node string, disk byte) {
-	r.logs[node] = must(auditlog.Open(auditlog.Config{
+	r.logs[node] = must.Get(auditlog.Open(auditlog.Config{
 		Dir: filepath.Join(r.dir, node), Node: node, Incarnation: []byte{disk, 0, 0, 0},
 		KeepChanges: auditlog.MinKeepChanges, FileBytes: 2500, BootID: r.boot,
 		Key:       func() *auditlog.SigningKey { return r.key },
@@ -78,15 +67,15 @@ func (r *region) round(whoAtN1 string) {
 		if node == "n1" {
 			who = whoAtN1
 		}
-		check(t.Write(auditlog.Changes, request(who)))
-		check(t.Write(auditlog.Uses, request("alice")))
-		check(t.Checkpoint())
+		must.Do(t.Write(auditlog.Changes, request(who)))
+		must.Do(t.Write(auditlog.Uses, request("alice")))
+		must.Do(t.Checkpoint())
 		ofAnotherChain := func(c auditlog.Checkpoint) bool { return c.Stream.Chain != t.Chain() }
 		signed = append(signed, slices.DeleteFunc(t.LatestCheckpoints(), ofAnotherChain)...)
 	}
 	for _, t := range r.logs {
-		check(t.AddCheckpoints(signed))
-		check(t.Maintain())
+		must.Do(t.AddCheckpoints(signed))
+		must.Do(t.Maintain())
 	}
 	r.kept = append(r.kept, signed)
 }
@@ -96,7 +85,7 @@ func (r *region) round(whoAtN1 string) {
 func (r *region) writeGroup(node string) {
 	t := r.logs[node]
 	dir := filepath.Join(t.Dir(), t.Chain())
-	check(os.Rename(dir, dir+"-away"))
+	must.Do(os.Rename(dir, dir+"-away"))
 	for t.WriteOrQueue(auditlog.Uses, request(strings.Repeat("b", 1500))) == nil {
 	}
 	for range 2 {
@@ -104,13 +93,13 @@ func (r *region) writeGroup(node string) {
 			panic("a record was written although its directory is missing")
 		}
 	}
-	check(os.Rename(dir+"-away", dir))
-	check(t.Maintain())
+	must.Do(os.Rename(dir+"-away", dir))
+	must.Do(t.Maintain())
 }
 
 func (r *region) close() *region {
 	for _, t := range r.logs {
-		check(t.Close())
+		must.Do(t.Close())
 	}
 	return r
 }
@@ -122,17 +111,17 @@ func (r *region) close() *region {
 // One record contains the directory's path, so samples that are compared must be written to the same path. To free that
 // path, the function returns a copy, and removes the directory.
 func writeSampleRegion(t testing.TB, dir string, seed byte, who string) *region {
-	defer func() { check(os.RemoveAll(dir)) }()
+	defer func() { must.Do(os.RemoveAll(dir)) }()
 	r := newRegion(dir, seed)
 	r.round("alice")
 	r.now = r.now.Add(72 * time.Hour)
 	r.writeGroup("n2")
 	ended := auditlog.Fields{}.Event("ended").Text("action", "RecordReport").Text("who", "dora")
 	ended = append(append(ended.Name("params"), '{').Text("Digest", reportDigest), '}')
-	check(r.logs["n3"].Write(auditlog.Changes, slices.Clone(ended).Text("outcome", "Forbidden")))
-	check(r.logs["n3"].Write(auditlog.Changes, ended.Text("outcome", "OK")))
+	must.Do(r.logs["n3"].Write(auditlog.Changes, slices.Clone(ended).Text("outcome", "Forbidden")))
+	must.Do(r.logs["n3"].Write(auditlog.Changes, ended.Text("outcome", "OK")))
 	r.round(who)
-	check(r.logs["n3"].Trim(r.now))
+	must.Do(r.logs["n3"].Trim(r.now))
 	r.round("alice")
 	return r.close().copy(t)
 }
@@ -146,7 +135,7 @@ func (r *region) stream(node string, kind auditlog.Kind) string {
 }
 
 func (r *region) files(node string, kind auditlog.Kind) []auditlog.File {
-	return must(auditlog.ListFiles(r.chainDir(node), kind))
+	return must.Get(auditlog.ListFiles(r.chainDir(node), kind))
 }
 
 // verify verifies the region's logs for an auditor who has saved the checkpoints of the given rounds, counted from 0.
@@ -162,20 +151,20 @@ func (r *region) verify(rounds ...int) *Result {
 func (r *region) copy(t testing.TB) *region {
 	c := *r
 	c.dir = memdir.New(t)
-	check(os.CopyFS(c.dir, os.DirFS(r.dir)))
+	must.Do(os.CopyFS(c.dir, os.DirFS(r.dir)))
 	return &c
 }
 
-func recordsOf(f auditlog.File) [][]byte { return slices.Collect(bytes.Lines(must(f.Read()))) }
+func recordsOf(f auditlog.File) [][]byte { return slices.Collect(bytes.Lines(must.Get(f.Read()))) }
 
-var encoder = must(zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1)))
+var encoder = must.Get(zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1)))
 
 func writeRecords(f auditlog.File, lines ...[]byte) {
 	text := slices.Concat(lines...)
 	if f.IsCompressed() {
 		text = encoder.EncodeAll(text, nil)
 	}
-	check(os.WriteFile(f.Path, text, 0o600))
+	must.Do(os.WriteFile(f.Path, text, 0o600))
 }
 
 // withCRC recomputes the CRC of a record.
@@ -193,7 +182,7 @@ func rehash(files []auditlog.File, edit func(number uint64, line []byte) []byte)
 		lines := recordsOf(f)
 		for i := range lines {
 			lines[i] = withCRC(edit(f.First+uint64(i), lines[i]))
-			l := must(auditlog.ParseRecord(lines[i]))
+			l := must.Get(auditlog.ParseRecord(lines[i]))
 			if l.HashedBytes == 0 {
 				group = append(group, lines[i]...)
 				continue

@@ -10,6 +10,7 @@ import (
 
 	"meridian/cluster/audit/auditlog"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
 )
 
 // Retention has removed several old audit files from node n1, but an auditor's copy of the log still has some of them.
@@ -26,7 +27,7 @@ func TestRemovedFilesThatAreStillThere(t *testing.T) {
 	r.now = r.now.Add(24 * time.Hour)
 	r.round("alice")
 	changes, old := r.stream("n1", auditlog.Changes), r.copy(t).files("n1", auditlog.Changes)
-	check(r.logs["n1"].Trim(r.now))
+	must.Do(r.logs["n1"].Trim(r.now))
 	r.close()
 	removed := r.files("n1", auditlog.Changes)[0].First - 1
 	old = slices.DeleteFunc(old, func(f auditlog.File) bool { return f.First > removed })
@@ -34,7 +35,7 @@ func TestRemovedFilesThatAreStillThere(t *testing.T) {
 	with := func(files ...auditlog.File) *region {
 		c := r.copy(t)
 		for _, f := range files {
-			check(os.Link(f.Path, filepath.Join(c.chainDir("n1"), filepath.Base(f.Path))))
+			must.Do(os.Link(f.Path, filepath.Join(c.chainDir("n1"), filepath.Base(f.Path))))
 		}
 		return c
 	}
@@ -70,18 +71,18 @@ func TestADroppedChainIsAFaultUntilItsChangesExpire(t *testing.T) {
 	t.Parallel()
 	r := newRegion(memdir.New(t), 1)
 	r.round("alice")
-	check(r.logs["n1"].Close())
-	dropped, held := r.chainDir("n1"), must(auditlog.ReadCheckpoints(r.chainDir("n1")))
-	check(os.RemoveAll(dropped))
+	must.Do(r.logs["n1"].Close())
+	dropped, held := r.chainDir("n1"), must.Get(auditlog.ReadCheckpoints(r.chainDir("n1")))
+	must.Do(os.RemoveAll(dropped))
 	r.now = r.now.Add(time.Hour)
 	r.open("n1", 2)
 	r.round("alice")
 	r.close()
 	for i := range MaxFindings { // A flood of minor findings must not hide the important one.
-		check(os.WriteFile(filepath.Join(r.chainDir("n1"), fmt.Sprint("stray", i)), nil, 0o600))
+		must.Do(os.WriteFile(filepath.Join(r.chainDir("n1"), fmt.Sprint("stray", i)), nil, 0o600))
 	}
 	path := filepath.Join(r.chainDir("n1"), auditlog.CheckpointsFile)
-	honest := must(auditlog.ReadCheckpoints(r.chainDir("n1")))
+	honest := must.Get(auditlog.ReadCheckpoints(r.chainDir("n1")))
 	for _, c := range []struct {
 		why   string
 		later time.Duration
@@ -95,12 +96,12 @@ func TestADroppedChainIsAFaultUntilItsChangesExpire(t *testing.T) {
 		for _, last := range held {
 			if last.Stream.Chain == filepath.Base(dropped) {
 				last.RemovalReason = c.why
-				all = append(all, must(r.key.SignCheckpoint(last)))
+				all = append(all, must.Get(r.key.SignCheckpoint(last)))
 			}
 		}
-		check(os.WriteFile(path, auditlog.FormatCheckpoints(all), 0o600))
+		must.Do(os.WriteFile(path, auditlog.FormatCheckpoints(all), 0o600))
 		options := Options{Checkpoints: slices.Concat(r.kept...), Now: r.now.Add(c.later)}
-		got := must(Dirs(t.Context(), []string{r.dir}, options))
+		got := must.Get(Dirs(t.Context(), []string{r.dir}, options))
 		var faults []Kind
 		for _, f := range got.Findings[:got.Faults] {
 			faults = append(faults, f.Kind)

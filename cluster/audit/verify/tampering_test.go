@@ -12,6 +12,7 @@ import (
 
 	"meridian/cluster/audit/auditlog"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
 )
 
 // Each subtest tampers with its own copy of an untouched set of audit logs (the variable "honest").
@@ -87,8 +88,8 @@ func TestFindingsForEachKindOfTampering(t *testing.T) {
 			}
 		},
 		"one node's log is rewritten with the signing key": func(t *testing.T, r *region) {
-			check(os.RemoveAll(r.chainDir("n1")))
-			check(os.CopyFS(r.chainDir("n1"), os.DirFS(forged.chainDir("n1"))))
+			must.Do(os.RemoveAll(r.chainDir("n1")))
+			must.Do(os.CopyFS(r.chainDir("n1"), os.DirFS(forged.chainDir("n1"))))
 			if got := briefs(r.verify().faults()); !slices.Contains(got, between) {
 				t.Errorf("faults %q, want %q", got, between)
 			}
@@ -118,20 +119,20 @@ func TestFindingsForEachKindOfTampering(t *testing.T) {
 		"a removal signed by another key": func(t *testing.T, r *region) {
 			f := r.files("n1", auditlog.Uses)[0]
 			lines := recordsOf(f)
-			l := must(auditlog.ParseRecord(lines[len(lines)-1]))
-			otherKey := must(auditlog.NewSigningKey("cn-test", make([]byte, 32)))
-			removal := must(otherKey.SignCheckpoint(auditlog.Checkpoint{
+			l := must.Get(auditlog.ParseRecord(lines[len(lines)-1]))
+			otherKey := must.Get(auditlog.NewSigningKey("cn-test", make([]byte, 32)))
+			removal := must.Get(otherKey.SignCheckpoint(auditlog.Checkpoint{
 				Stream: l.Stream, LastRecord: l.Number, Hash: l.Hash, RemovalReason: "keep",
 			}))
-			checkpoints := append(must(auditlog.ReadCheckpoints(r.chainDir("n1"))), removal)
-			check(os.WriteFile(checkpointsOf(r, "n1"), auditlog.FormatCheckpoints(checkpoints), 0o600))
-			check(os.Remove(f.Path))
+			checkpoints := append(must.Get(auditlog.ReadCheckpoints(r.chainDir("n1"))), removal)
+			must.Do(os.WriteFile(checkpointsOf(r, "n1"), auditlog.FormatCheckpoints(checkpoints), 0o600))
+			must.Do(os.Remove(f.Path))
 			wantFaults(t, r.verify(), brief(OtherKey, l.Stream.Chain, 0, 0), brief(Missing, uses, 1, l.Number))
 		},
 		"only a record's hash is changed": func(t *testing.T, r *region) {
 			f := r.files("n1", auditlog.Uses)[0]
 			lines := recordsOf(f)
-			hash := must(auditlog.ParseRecord(lines[1])).Hash
+			hash := must.Get(auditlog.ParseRecord(lines[1])).Hash
 			lines[1] = withCRC(bytes.Replace(lines[1], []byte(hash.String()), []byte(auditlog.Hash{}.String()), 1))
 			writeRecords(f, lines...)
 			wantFaults(t, r.verify(2), brief(Changed, uses, 2, 2))
@@ -162,7 +163,7 @@ func TestFindingsForEachKindOfTampering(t *testing.T) {
 		},
 		"the file of checkpoints is changed or removed": func(t *testing.T, r *region) {
 			path := checkpointsOf(r, "n2")
-			text, all := must(os.ReadFile(path)), must(auditlog.ReadCheckpoints(r.chainDir("n2")))
+			text, all := must.Get(os.ReadFile(path)), must.Get(auditlog.ReadCheckpoints(r.chainDir("n2")))
 			others := slices.DeleteFunc(all, func(c auditlog.Checkpoint) bool {
 				return c.Stream.String() == r.stream("n2", auditlog.Uses)
 			})
@@ -172,20 +173,20 @@ func TestFindingsForEachKindOfTampering(t *testing.T) {
 				auditlog.FormatCheckpoints(others),
 				nil,
 			} {
-				check(os.WriteFile(path, spoilt, 0o600))
+				must.Do(os.WriteFile(path, spoilt, 0o600))
 				wantFaults(t, r.verify(2), brief(Checkpoints, "", 0, 0))
 			}
-			check(os.Remove(path))
+			must.Do(os.Remove(path))
 			wantFaults(t, r.verify(2), brief(Checkpoints, "", 0, 0))
 		},
 		"a node's whole log is missing": func(t *testing.T, r *region) {
-			check(os.RemoveAll(filepath.Join(r.dir, "n1")))
+			must.Do(os.RemoveAll(filepath.Join(r.dir, "n1")))
 			missing := []string{brief(Missing, changes, 1, lineIn(2, changes)), brief(Missing, uses, 1, lineIn(2, uses))}
 			wantFaults(t, r.verify(), missing...)
 			// Now only the log of node n2 is left. The verifier assumes that it was given just that log, so it reports
 			// the missing logs as a note and not as a fault. They become a fault again if it is also given checkpoints
 			// of the missing logs.
-			check(os.RemoveAll(filepath.Join(r.dir, "n3")))
+			must.Do(os.RemoveAll(filepath.Join(r.dir, "n3")))
 			wantFaults(t, r.verify())
 			wantNote(t, r.verify(), brief(Absent, uses, 1, lineIn(2, uses)), "not given")
 			wantFaults(t, verifyDirs(Options{Checkpoints: r.kept[2][:4]}, r.dir), missing...)
@@ -215,10 +216,10 @@ func TestFindingsForEachKindOfTampering(t *testing.T) {
 			if _, err := Dirs(t.Context(), []string{r.dir, r.chainDir("n2")}, Options{}); !errors.Is(err, ErrDuplicateChain) {
 				t.Errorf("Dirs returned %v; want ErrDuplicateChain", err)
 			}
-			check(os.Rename(r.chainDir("n2"), filepath.Join(r.dir, "copy")))
-			check(os.WriteFile(filepath.Join(r.dir, "copy", "\x1b[2J"), nil, 0o600))
+			must.Do(os.Rename(r.chainDir("n2"), filepath.Join(r.dir, "copy")))
+			must.Do(os.WriteFile(filepath.Join(r.dir, "copy", "\x1b[2J"), nil, 0o600))
 			link := filepath.Join(memdir.New(t), "link")
-			check(os.Symlink(r.dir, link))
+			must.Do(os.Symlink(r.dir, link))
 			got := verifyDirs(Options{Checkpoints: r.kept[2]}, link)
 			wantFaults(t, got)
 			if text := fmt.Sprint(got.Findings); !strings.Contains(text, `\x1b[2J`) {

@@ -15,11 +15,12 @@ import (
 
 	"meridian/cluster/audit/auditlog"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
 func verifyDirs(o Options, dirs ...string) *Result {
-	return must(Dirs(context.Background(), dirs, o))
+	return must.Get(Dirs(context.Background(), dirs, o))
 }
 
 func (r *Result) faults() []Finding { return r.Findings[:min(r.Faults, len(r.Findings))] }
@@ -109,7 +110,7 @@ func TestTamperingWithAnyRecordIsLocated(t *testing.T) {
 			// One hash covers a group of consecutive records, and only the last of them stores it. Find the group that
 			// contains the current record.
 			for j := i; group.last < n; j++ {
-				if must(auditlog.ParseRecord(lines[j])).HashedBytes > 0 {
+				if must.Get(auditlog.ParseRecord(lines[j])).HashedBytes > 0 {
 					group = recordRange{n, f.First + uint64(j)}
 				}
 			}
@@ -149,31 +150,31 @@ func TestTamperingWithAnyFileIsLocated(t *testing.T) {
 	compressed := 0
 	eachFile(r, func(stream string, files []auditlog.File, at int) {
 		f := files[at]
-		lines, stored := recordsOf(f), must(os.ReadFile(f.Path))
+		lines, stored := recordsOf(f), must.Get(os.ReadFile(f.Path))
 		all := recordRange{f.First, f.First + uint64(len(lines)) - 1}
 		want := func(kind Kind) {
 			t.Helper()
 			wantFaults(t, r.verify(2), brief(kind, stream, all.first, all.last))
 		}
-		check(os.Remove(f.Path))
+		must.Do(os.Remove(f.Path))
 		want(Missing)
 		renamed := strings.Replace(f.Path, "Z.jsonl", "Z.old", 1)
-		check(os.WriteFile(renamed, stored, 0o600))
+		must.Do(os.WriteFile(renamed, stored, 0o600))
 		wantNote(t, r.verify(2), brief(UnknownFile, "", 0, 0), "not read")
 		redated := filepath.Join(filepath.Dir(f.Path), strings.Replace(filepath.Base(f.Path), "-2026", "-2025", 1))
-		check(os.Rename(renamed, redated))
+		must.Do(os.Rename(renamed, redated))
 		want(Renamed)
-		check(os.WriteFile(f.Path, stored, 0o600))
+		must.Do(os.WriteFile(f.Path, stored, 0o600))
 		if got := briefs(r.verify(2).faults()); !slices.Contains(got, brief(Repeated, stream, all.first, all.last)) {
 			t.Errorf("with %s duplicated, the faults are %q; want its records reported as repeated", f.Path, got)
 		}
-		check(os.Remove(redated))
+		must.Do(os.Remove(redated))
 		writeRecords(f) // empties the file
 		if !f.IsCompressed() {
 			want(Missing)
 		} else {
 			compressed++
-			check(os.WriteFile(f.Path, stored[:len(stored)/2], 0o600))
+			must.Do(os.WriteFile(f.Path, stored[:len(stored)/2], 0o600))
 			want(Unreadable)
 		}
 		if at > 0 {
@@ -229,7 +230,7 @@ func TestAccidentalLossesAreNotesAndNotFaults(t *testing.T) {
 	r.round("alice")
 	uses, lostChain := r.stream("n1", auditlog.Uses), r.stream("n2", auditlog.Uses)
 	for _, node := range nodes[:2] {
-		check(r.logs[node].Abort())
+		must.Do(r.logs[node].Abort())
 	}
 
 	// The power failure zeroes a part of node n1's record 4. Records 4 and 5 then count as an incomplete write at the end
@@ -243,7 +244,7 @@ func TestAccidentalLossesAreNotesAndNotFaults(t *testing.T) {
 	wantNote(t, got, brief(Torn, uses, 4, 5), "incomplete")
 
 	// An hour later, both hosts have rebooted, and n2 has a new disk.
-	check(os.RemoveAll(filepath.Join(r.dir, "n2")))
+	must.Do(os.RemoveAll(filepath.Join(r.dir, "n2")))
 	r.boot, r.now = "second", r.now.Add(time.Hour)
 	r.open("n1", 1)
 	r.open("n2", 2)
@@ -270,7 +271,7 @@ func TestRunningNodes(t *testing.T) {
 		for range 8 {
 			r.now = r.now.Add(25 * time.Hour)
 			r.round("alice")
-			check(r.logs["n1"].Trim(r.now))
+			must.Do(r.logs["n1"].Trim(r.now))
 		}
 		r.close()
 	}()
@@ -292,11 +293,11 @@ func TestGoldenTrail(t *testing.T) {
 	if *writeGolden {
 		r := writeSampleRegion(t, "testdata/new", 1, "alice")
 		for _, node := range nodes {
-			check(os.CopyFS(filepath.Join(dir, r.logs[node].Chain()), os.DirFS(r.chainDir(node))))
+			must.Do(os.CopyFS(filepath.Join(dir, r.logs[node].Chain()), os.DirFS(r.chainDir(node))))
 		}
-		check(os.WriteFile(dir+".txt", auditlog.FormatCheckpoints(r.kept[2]), 0o600))
+		must.Do(os.WriteFile(dir+".txt", auditlog.FormatCheckpoints(r.kept[2]), 0o600))
 	}
-	got := verifyDirs(Options{Checkpoints: must(auditlog.ParseCheckpoints(must(os.ReadFile(dir + ".txt"))))}, dir)
+	got := verifyDirs(Options{Checkpoints: must.Get(auditlog.ParseCheckpoints(must.Get(os.ReadFile(dir + ".txt"))))}, dir)
 	wantFaults(t, got)
 	isUnproved := func(s StreamResult) bool { return s.Proved == 0 || s.Uncovered() > 0 }
 	if len(got.Streams) != 6 || slices.ContainsFunc(got.Streams, isUnproved) {
@@ -308,10 +309,10 @@ func TestGoldenTrail(t *testing.T) {
 // records have changed, it must report a fault.
 func FuzzFile(f *testing.F) {
 	dir := f.TempDir()
-	check(os.CopyFS(dir, os.DirFS(must(filepath.Glob("testdata/golden/n2.*"))[0])))
-	files := must(auditlog.ListFiles(dir, auditlog.Uses))
+	must.Do(os.CopyFS(dir, os.DirFS(must.Get(filepath.Glob("testdata/golden/n2.*"))[0])))
+	files := must.Get(auditlog.ListFiles(dir, auditlog.Uses))
 	file := files[len(files)-1]
-	written := must(file.Read())
+	written := must.Get(file.Read())
 	f.Add(written, false)
 	f.Add(slices.Concat(written[:100], []byte{0}, written), false)
 	f.Add(bytes.Replace(written, []byte("/uses/1"), []byte("/uses/922337203685477580"), 1), true)
@@ -324,7 +325,7 @@ func FuzzFile(f *testing.F) {
 		}
 		writeRecords(file, lines...)
 		got := verifyDirs(Options{Reports: []string{reportDigest}}, dir)
-		must(json.Marshal(got))
+		must.Get(json.Marshal(got))
 		if got.Faults == 0 && !bytes.HasPrefix(slices.Concat(lines...), written) {
 			t.Errorf("the signed records were changed, but no fault was found: %+v", got)
 		}

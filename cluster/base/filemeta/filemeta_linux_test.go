@@ -10,6 +10,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
+
+	"meridian/store/storetest/must"
 )
 
 // readerACL is an ACL in the kernel's format.
@@ -20,17 +22,10 @@ const readerACL = "\x02\x00\x00\x00" +
 	"\x10\x00\x04\x00\xff\xff\xff\xff" + // mask::r--
 	"\x20\x00\x00\x00\xff\xff\xff\xff" // other::---
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func newFile(t *testing.T, dir string) *os.File {
 	t.Helper()
 	file, err := os.CreateTemp(dir, "")
-	check(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { file.Close() })
 	return file
 }
@@ -41,20 +36,20 @@ func setAttribute(t *testing.T, path, name, value string) {
 	if errors.Is(err, errors.ErrUnsupported) {
 		t.Skipf("the file system does not support %s", name)
 	}
-	check(t, err)
+	must.OK(t, err)
 }
 
 func TestCopyKeepsOwnerAndMode(t *testing.T) {
 	src := newFile(t, t.TempDir())
 	dst := newFile(t, t.TempDir())
 	if os.Geteuid() == 0 {
-		check(t, src.Chown(1234, 5678))
+		must.OK(t, src.Chown(1234, 5678))
 	}
 	const mode = 0o750 | fs.ModeSetuid
-	check(t, src.Chmod(mode))
-	check(t, Copy(dst, src))
+	must.OK(t, src.Chmod(mode))
+	must.OK(t, Copy(dst, src))
 	dstInfo, srcInfo, err := statBoth(dst, src)
-	check(t, err)
+	must.OK(t, err)
 	got := dstInfo.Sys().(*syscall.Stat_t)
 	want := srcInfo.Sys().(*syscall.Stat_t)
 	if dstInfo.Mode() != mode || got.Uid != want.Uid || got.Gid != want.Gid {
@@ -68,9 +63,9 @@ func TestCopyKeepsACLAndAttributes(t *testing.T) {
 	setAttribute(t, src.Name(), "user.team", "orders")
 	setAttribute(t, src.Name(), "user.empty", "")
 	setAttribute(t, src.Name(), posixACL, readerACL)
-	check(t, Copy(dst, src))
+	must.OK(t, Copy(dst, src))
 	got, err := readAttributes(dst)
-	check(t, err)
+	must.OK(t, err)
 	delete(got, "security.selinux")
 	want := map[string][]byte{"user.team": []byte("orders"), "user.empty": nil, posixACL: []byte(readerACL)}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -83,7 +78,7 @@ func TestCopyRemovesInheritedACL(t *testing.T) {
 	src := newFile(t, dir)
 	setAttribute(t, dir, "system.posix_acl_default", readerACL)
 	dst := newFile(t, dir)
-	check(t, Copy(dst, src))
+	must.OK(t, Copy(dst, src))
 	if _, err := unix.Getxattr(dst.Name(), posixACL, nil); !errors.Is(err, unix.ENODATA) {
 		t.Errorf("reading the copy's ACL: got %v, want ENODATA", err)
 	}
@@ -93,7 +88,7 @@ func TestCopyFailsIfACLCannotBeKept(t *testing.T) {
 	src := newFile(t, t.TempDir())
 	setAttribute(t, src.Name(), posixACL, readerACL)
 	reader, dst, err := os.Pipe() // a pipe has no ACL
-	check(t, err)
+	must.OK(t, err)
 	defer reader.Close()
 	defer dst.Close()
 	const want = "cannot preserve the file's ACL"

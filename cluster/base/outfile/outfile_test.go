@@ -12,14 +12,8 @@ import (
 	"testing"
 
 	"meridian/store/durable/durabletest"
+	"meridian/store/storetest/must"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func wantContent(t *testing.T, path, want string) {
 	t.Helper()
@@ -31,7 +25,7 @@ func wantContent(t *testing.T, path, want string) {
 func wantType(t *testing.T, path string, want fs.FileMode) {
 	t.Helper()
 	info, err := os.Lstat(path)
-	must(t, err)
+	must.OK(t, err)
 	if info.Mode().Type() != want {
 		t.Errorf("%s has mode %v, want the type %v", path, info.Mode(), want)
 	}
@@ -51,16 +45,16 @@ func TestLinksAreFollowed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			t.Chdir(dir)
-			must(t, os.MkdirAll("a/b", 0o700))
-			must(t, os.WriteFile("a/b/file", []byte("old"), 0o644))
+			must.OK(t, os.MkdirAll("a/b", 0o700))
+			must.OK(t, os.WriteFile("a/b/file", []byte("old"), 0o644))
 			links := map[string]string{
 				"to-file": "a/b/file", "chain": "to-file", "absolute": dir + "/chain", "dangling": "a/new",
 				"to-dir": "a/b/", "a/b/up": "../new",
 			}
 			for link, text := range links {
-				must(t, os.Symlink(text, link))
+				must.OK(t, os.Symlink(text, link))
 			}
-			must(t, WriteSecret(name, []byte("new")))
+			must.OK(t, WriteSecret(name, []byte("new")))
 			wantContent(t, target, "new")
 			if info, err := os.Stat(target); err != nil || info.Mode() != 0o600 {
 				t.Errorf("the target is %v, %v, want mode 0600", info, err)
@@ -75,10 +69,10 @@ func TestLinksAreFollowed(t *testing.T) {
 func TestChainOfLinksHasAMaximumLength(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for i := 1; i <= maxLinks+1; i++ {
-		must(t, os.Symlink(fmt.Sprint(i-1), fmt.Sprint(i)))
+		must.OK(t, os.Symlink(fmt.Sprint(i-1), fmt.Sprint(i)))
 	}
-	must(t, os.Symlink("loop", "loop"))
-	must(t, WriteSecret(fmt.Sprint(maxLinks), nil))
+	must.OK(t, os.Symlink("loop", "loop"))
+	must.OK(t, WriteSecret(fmt.Sprint(maxLinks), nil))
 	for _, name := range []string{fmt.Sprint(maxLinks + 1), "loop"} {
 		if err := WriteSecret(name, nil); !errors.Is(err, syscall.ELOOP) {
 			t.Errorf("%s: got %v, want ELOOP", name, err)
@@ -91,8 +85,8 @@ func TestChainOfLinksHasAMaximumLength(t *testing.T) {
 // the link named "foreign" belongs to another user.
 func TestLinksOfOtherUsersAreRejected(t *testing.T) {
 	t.Chdir(t.TempDir())
-	must(t, os.Symlink(".", "foreign"))
-	must(t, os.Symlink("foreign", "own"))
+	must.OK(t, os.Symlink(".", "foreign"))
+	must.OK(t, os.Symlink("foreign", "own"))
 	owner := os.Geteuid()
 	if owner == 0 {
 		owner = 12345
@@ -112,10 +106,10 @@ func TestLinksOfOtherUsersAreRejected(t *testing.T) {
 
 func TestFailedWriteKeepsTheFile(t *testing.T) {
 	t.Chdir(t.TempDir())
-	must(t, os.WriteFile("file", []byte("old"), 0o600))
-	must(t, os.Symlink("file", "link"))
+	must.OK(t, os.WriteFile("file", []byte("old"), 0o600))
+	must.OK(t, os.Symlink("file", "link"))
 	out, err := Resolve("link")
-	must(t, err)
+	must.OK(t, err)
 	err = out.StreamSecret(func(w io.Writer) error {
 		fmt.Fprint(w, "half")
 		return io.ErrUnexpectedEOF
@@ -128,10 +122,10 @@ func TestFailedWriteKeepsTheFile(t *testing.T) {
 
 func TestWriteFileKeepsTheMode(t *testing.T) {
 	t.Chdir(t.TempDir())
-	must(t, os.WriteFile("file", nil, 0o600))
-	must(t, os.Chmod("file", 0o644))
-	must(t, os.Symlink("file", "link"))
-	must(t, WriteFile("link", []byte("new")))
+	must.OK(t, os.WriteFile("file", nil, 0o600))
+	must.OK(t, os.Chmod("file", 0o644))
+	must.OK(t, os.Symlink("file", "link"))
+	must.OK(t, WriteFile("link", []byte("new")))
 	wantContent(t, "file", "new")
 	if info, err := os.Stat("file"); err != nil || info.Mode() != 0o644 {
 		t.Errorf("the file is %v, %v, want mode 0644", info, err)
@@ -140,7 +134,7 @@ func TestWriteFileKeepsTheMode(t *testing.T) {
 
 func TestErrorsNameTheOutput(t *testing.T) {
 	t.Chdir(t.TempDir())
-	must(t, os.Symlink("missing/file", "link"))
+	must.OK(t, os.Symlink("missing/file", "link"))
 	for _, name := range []string{"link", "missing/file", "."} {
 		if err := WriteSecret(name, nil); err == nil || !strings.HasPrefix(err.Error(), "cannot write "+name+": ") {
 			t.Errorf("%s: got %v; want an error that starts with %q", name, err, "cannot write "+name+": ")
@@ -150,12 +144,12 @@ func TestErrorsNameTheOutput(t *testing.T) {
 
 func TestPipeIsWrittenInPlace(t *testing.T) {
 	t.Chdir(t.TempDir())
-	must(t, syscall.Mkfifo("pipe", 0o600))
-	must(t, os.Symlink("pipe", "link"))
+	must.OK(t, syscall.Mkfifo("pipe", 0o600))
+	must.OK(t, os.Symlink("pipe", "link"))
 	reader, err := os.OpenFile("pipe", os.O_RDONLY|syscall.O_NONBLOCK, 0)
-	must(t, err)
+	must.OK(t, err)
 	defer reader.Close()
-	must(t, WriteSecret("link", []byte("new")))
+	must.OK(t, WriteSecret("link", []byte("new")))
 	if got, err := io.ReadAll(reader); err != nil || string(got) != "new" {
 		t.Errorf(`the pipe delivers %q, %v; want "new" and no error`, got, err)
 	}
@@ -174,20 +168,20 @@ func TestDescriptorIsWrittenInPlace(t *testing.T) {
 	}
 	for flags, want := range map[int]string{os.O_TRUNC: "before new after", os.O_APPEND: "old before new after"} {
 		t.Chdir(t.TempDir())
-		must(t, os.WriteFile("file", []byte("old "), 0o600))
+		must.OK(t, os.WriteFile("file", []byte("old "), 0o600))
 		file, err := os.OpenFile("file", os.O_WRONLY|flags, 0)
-		must(t, err)
+		must.OK(t, err)
 		defer file.Close()
-		must(t, os.Symlink(fmt.Sprint("/proc/self/fd/", file.Fd()), "private"))
+		must.OK(t, os.Symlink(fmt.Sprint("/proc/self/fd/", file.Fd()), "private"))
 		if err := WriteSecret("private", []byte("lost")); err == nil {
 			t.Error("a descriptor that the program opened itself was written to")
 		}
 		inherited, err := syscall.Dup(int(file.Fd())) // not closed on exec, like a shell's redirection
-		must(t, err)
+		must.OK(t, err)
 		defer syscall.Close(inherited)
-		must(t, os.Symlink(fmt.Sprint("/proc/self/fd/", inherited), "link"))
+		must.OK(t, os.Symlink(fmt.Sprint("/proc/self/fd/", inherited), "link"))
 		fmt.Fprint(file, "before ")
-		must(t, WriteSecret("link", []byte("new")))
+		must.OK(t, WriteSecret("link", []byte("new")))
 		fmt.Fprint(file, " after")
 		wantContent(t, "file", want)
 		wantType(t, "link", fs.ModeSymlink)
@@ -199,7 +193,7 @@ func TestDescriptorIsWrittenInPlace(t *testing.T) {
 // directory.
 func TestOutputsAreSynced(t *testing.T) {
 	dir, err := filepath.EvalSymlinks(t.TempDir())
-	must(t, err)
+	must.OK(t, err)
 	file := filepath.Join(dir, "file")
 	syncs := durabletest.Syncs(t, dir, func() error {
 		return errors.Join(

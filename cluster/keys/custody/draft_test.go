@@ -15,6 +15,7 @@ import (
 	"meridian/store"
 	"meridian/store/seal"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 func newHolder(t testing.TB) seal.Holder {
@@ -179,7 +180,7 @@ func TestRecordOfAHolderFromItsAdditionToItsRemoval(t *testing.T) {
 	d.Content.OldestKek = &storepb.StatePosition{Index: 100}
 	d.Content.Rotation = &storepb.KeyringRotation{OldestKek: &storepb.StatePosition{Index: 40}}
 	key := newHolder(t)
-	h := must(d.add("spare", storepb.KeyHolder_RECOVERY, key))
+	h := must.Get(d.add("spare", storepb.KeyHolder_RECOVERY, key))
 	want := &storepb.KeyHolder{
 		Name:      "spare",
 		Kind:      storepb.KeyHolder_RECOVERY,
@@ -222,7 +223,7 @@ func TestHolderThatReturnsKeepsItsEarlierAccess(t *testing.T) {
 	d.Content.OldestKek = &storepb.StatePosition{Index: 100}
 	key := newHolder(t)
 	d.addFormer(&storepb.KeyHolder{KeyId: key.KeyID, LeftOut: true, OpensFrom: &storepb.StatePosition{Index: 5}})
-	if got := must(d.add("spare", storepb.KeyHolder_RECOVERY, key)).OpensFrom.GetIndex(); got != 5 {
+	if got := must.Get(d.add("spare", storepb.KeyHolder_RECOVERY, key)).OpensFrom.GetIndex(); got != 5 {
 		t.Errorf("the holder opens the KEKs from index %d on, want 5", got)
 	}
 	wantRecords(t, "the former holders", d.Content.FormerHolders)
@@ -234,9 +235,9 @@ func TestRemovedNodeLosesItsAccessInOneChange(t *testing.T) {
 	defer func() { d.Close() }()
 	oldest := &storepb.StatePosition{Index: 1}
 	d.Content.OldestKek = oldest
-	must(0, d.setNodeKey(newNodeKey{Holder: newHolder(t), node: "n1"}))
+	must.Get(0, d.setNodeKey(newNodeKey{Holder: newHolder(t), node: "n1"}))
 	d.removed = []string{"n1"}
-	must(0, d.dropRemovedNodes())
+	must.Get(0, d.dropRemovedNodes())
 	if d.nodeKey("n1") != nil {
 		t.Error("the node's key is still a holder")
 	}

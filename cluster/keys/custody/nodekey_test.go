@@ -10,6 +10,7 @@ import (
 
 	"meridian/store/seal"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -18,7 +19,7 @@ import (
 // directory is gone.
 func TestNodeKeyThatCannotBeCommittedIsReportedAndKept(t *testing.T) {
 	r := newRegion(t)
-	next := must(r.nodeKey.Prepare(t.Context()))
+	next := must.Get(r.nodeKey.Prepare(t.Context()))
 	if err := r.AddNodeKey(t.Context(), "n1", next); err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +83,7 @@ func TestLostNodeKeyIsReplacedAtTheNextCheck(t *testing.T) {
 				r, _ := newRegionWithNodeKey(t)
 				defer runInBackground(t, r.KeepNodeKey)()
 				lost := r.Status().NodeKeyID
-				must(0, os.Remove(r.nodeKey.Path()))
+				must.Get(0, os.Remove(r.nodeKey.Path()))
 				check(r)
 				synctest.Wait()
 				d := r.currentDraft(t)
@@ -106,13 +107,13 @@ func TestFailedProbeIsRepeatedUntilItPasses(t *testing.T) {
 		r, _ := newRegionWithNodeKey(t)
 		defer runInBackground(t, r.KeepNodeKey)()
 		blockingDir := r.nodeKey.Path() + ".probe"
-		must(0, os.MkdirAll(filepath.Join(blockingDir, "child"), 0o700))
-		must(r.ServeProbe(t.Context(), nil))
+		must.Get(0, os.MkdirAll(filepath.Join(blockingDir, "child"), 0o700))
+		must.Get(r.ServeProbe(t.Context(), nil))
 		synctest.Wait()
 		if r.Status().NodeKeyError == "" {
 			t.Error("the status has no error after the failed probe")
 		}
-		must(0, os.RemoveAll(blockingDir))
+		must.Get(0, os.RemoveAll(blockingDir))
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if got := r.Status().NodeKeyError; got != "" {
@@ -128,8 +129,8 @@ func TestKeyFileFromBeforeARotationDoesNotCountAsANewKey(t *testing.T) {
 	r, keeper := newRegionWithNodeKey(t)
 	earlierProcess := seal.NewNodeKey(r.nodeKey.Path(), nil)
 	defer earlierProcess.Close()
-	left := must(earlierProcess.Prepare(t.Context()))
-	must(r.Rotate(t.Context(), false, false))
+	left := must.Get(earlierProcess.Prepare(t.Context()))
+	must.Get(r.Rotate(t.Context(), false, false))
 	keeper.runOnce(t.Context())
 	if h := r.currentDraft(t).nodeKey("n1"); h.KeyId != left.KeyID || !h.Stale {
 		t.Errorf("the keyring lists %s, stale: %t; want %s as a stale key", h.KeyId, h.Stale, left.KeyID)

@@ -11,6 +11,7 @@ import (
 	"meridian/cluster/keys"
 	"meridian/cluster/protocol"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -53,9 +54,9 @@ func TestOnlyAMemberGetsANodeKey(t *testing.T) {
 
 func TestKindOfAHolderCannotChange(t *testing.T) {
 	r := newRegion(t)
-	root := must(r.root.Holder())
+	root := must.Get(r.root.Holder())
 	addRootAs := func(kind protocol.HolderKind) error {
-		_, err := r.Add(t.Context(), must(NewAddRequest("r1", RootHolder, kind, root, root)), false)
+		_, err := r.Add(t.Context(), must.Get(NewAddRequest("r1", RootHolder, kind, root, root)), false)
 		return err
 	}
 	r.wantRejectedEdit(t, "the holder root is a shared key, and its kind cannot change", func() error {
@@ -72,7 +73,7 @@ func TestOperatorAddsOnlySharedAndRecoveryKeys(t *testing.T) {
 	r := newRegion(t)
 	key := newHolder(t)
 	addAs := func(kind protocol.HolderKind) error {
-		_, err := r.Add(t.Context(), must(NewAddRequest("r1", "spare", kind, key, must(r.root.Holder()))), false)
+		_, err := r.Add(t.Context(), must.Get(NewAddRequest("r1", "spare", kind, key, must.Get(r.root.Holder()))), false)
 		return err
 	}
 	for _, kind := range []protocol.HolderKind{protocol.HolderNode, "unknown", ""} {
@@ -88,8 +89,8 @@ func TestOperatorAddsOnlySharedAndRecoveryKeys(t *testing.T) {
 // The request to add a key is correctly encrypted with the root key, but its plaintext is not JSON.
 func TestRequestWithMalformedContentIsRejected(t *testing.T) {
 	r := newRegion(t)
-	root := must(r.root.Holder())
-	request := Request{KeyID: root.KeyID, Sealed: must(root.SealRequest([]byte("not JSON"), []byte(purposeAdd+"r1")))}
+	root := must.Get(r.root.Holder())
+	request := Request{KeyID: root.KeyID, Sealed: must.Get(root.SealRequest([]byte("not JSON"), []byte(purposeAdd+"r1")))}
 	r.wantRejectedEdit(t, "the request was not made with the key of the holder root for r1", func() error {
 		_, err := r.Add(t.Context(), request, false)
 		return err
@@ -101,7 +102,7 @@ func TestKeyThatIsNoHolderCannotBeRemoved(t *testing.T) {
 	r.cfg.Statuses = func(context.Context) ([]protocol.MemberStatus, error) { return nil, nil }
 	key := newHolder(t)
 	remove := func() error {
-		_, err := r.Remove(t.Context(), must(NewRemoveRequest("r1", key.KeyID, must(r.root.Holder()))), false)
+		_, err := r.Remove(t.Context(), must.Get(NewRemoveRequest("r1", key.KeyID, must.Get(r.root.Holder()))), false)
 		return err
 	}
 	r.wantRejectedEdit(t, "the keyring has no such holder: see meridian seal status", remove)
@@ -183,7 +184,7 @@ func TestSealedNodeDoesNotKnowTheKindOfAKey(t *testing.T) {
 func TestRemovalOfALeftOutHolderIsPermanent(t *testing.T) {
 	tier.Slow(t)
 	r := newRegion(t)
-	root := must(r.root.Holder())
+	root := must.Get(r.root.Holder())
 	key := newHolder(t)
 	r.mustEdit(t, func(d *draft) error {
 		d.addFormer(&storepb.KeyHolder{Name: "spare", KeyId: key.KeyID, LeftOut: true})
@@ -191,11 +192,11 @@ func TestRemovalOfALeftOutHolderIsPermanent(t *testing.T) {
 		return nil
 	})
 	for _, want := range []Effect{EffectRemoved, EffectNone} {
-		if got := must(r.Remove(t.Context(), must(NewRemoveRequest("r1", key.KeyID, root)), false)); got.Effect != want {
+		if got := must.Get(r.Remove(t.Context(), must.Get(NewRemoveRequest("r1", key.KeyID, root)), false)); got.Effect != want {
 			t.Errorf("the removal has the effect %q, want %q", got.Effect, want)
 		}
 	}
-	_, err := r.Add(t.Context(), must(NewAddRequest("r1", "spare", protocol.HolderRecovery, key, root)), false)
+	_, err := r.Add(t.Context(), must.Get(NewAddRequest("r1", "spare", protocol.HolderRecovery, key, root)), false)
 	if !errors.As(err, new(*RejectedError)) {
 		t.Errorf("adding the key again returned %v, want a rejection", err)
 	}
@@ -205,12 +206,12 @@ func TestRemovalOfALeftOutHolderIsPermanent(t *testing.T) {
 func TestRemovalProvesTheKeyThatIsKept(t *testing.T) {
 	tier.Slow(t)
 	r, _ := newRegionWithNodeKey(t)
-	root := must(r.root.Holder())
+	root := must.Get(r.root.Holder())
 	key := newHolder(t)
-	must(r.Add(t.Context(), must(NewAddRequest("r1", "spare", protocol.HolderRecovery, key, root)), false))
+	must.Get(r.Add(t.Context(), must.Get(NewAddRequest("r1", "spare", protocol.HolderRecovery, key, root)), false))
 	later := time.Now().Add(time.Hour).Truncate(time.Millisecond)
 	r.cfg.Now = func() time.Time { return later }
-	must(r.Remove(t.Context(), must(NewRemoveRequest("r1", root.KeyID, key)), false))
+	must.Get(r.Remove(t.Context(), must.Get(NewRemoveRequest("r1", root.KeyID, key)), false))
 	if got := r.Status().RecoveryProved; !got.Equal(later) {
 		t.Errorf("the recovery key was last proved at %v, want %v", got, later)
 	}
@@ -222,7 +223,7 @@ func TestAdmissionWithASharedKeyWritesAGeneration(t *testing.T) {
 	tier.Slow(t)
 	r := newRegion(t)
 	want := r.Status().Generation + 1
-	must(0, r.AdmitWithSharedKey(t.Context(), "n2", r.root.ID()))
+	must.Get(0, r.AdmitWithSharedKey(t.Context(), "n2", r.root.ID()))
 	if got := r.Status().Generation; got != want {
 		t.Errorf("the generation is %d, want %d", got, want)
 	}

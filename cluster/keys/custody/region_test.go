@@ -16,17 +16,12 @@ import (
 	"meridian/store/seal"
 	"meridian/store/storepb"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
+	"meridian/store/storetest/testcmd"
 )
 
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
-
 func newKey(t *testing.T) *seal.Key {
-	key := must(seal.GenerateKey())
+	key := must.Get(seal.GenerateKey())
 	t.Cleanup(func() { _ = key.Close() })
 	return key
 }
@@ -54,11 +49,11 @@ func newSealedRegion(t *testing.T) *testRegion {
 	r := &testRegion{
 		root:    newKey(t),
 		nodeKey: seal.NewNodeKey(filepath.Join(dir, "node.key"), nil),
-		state:   must(store.Open(store.Config{Path: filepath.Join(dir, "state.db"), InitialMmapSize: 1 << 20})),
+		state:   must.Get(store.Open(store.Config{Path: filepath.Join(dir, "state.db"), InitialMmapSize: 1 << 20})),
 	}
 	logger := slog.New(slog.DiscardHandler)
 	state := func() *store.Store { return r.state }
-	unsealer := must(keys.New(keys.Config{
+	unsealer := must.Get(keys.New(keys.Config{
 		Region:   "r1",
 		Account:  "1",
 		HostKeys: keys.HostKeys{NodeKey: r.nodeKey, Seal: r.root},
@@ -88,17 +83,12 @@ func newSealedRegion(t *testing.T) *testRegion {
 		MemberIDs:   func() []string { return []string{"n1"} },
 	})
 
-	clusterID := []byte("cluster id 00001")
-	w, canary, err := keys.Generate(t.Context(), r.root, "r1", clusterID)
-	r.mustApply(t, &storepb.Command{Body: &storepb.Command_InitRegion{InitRegion: &storepb.InitRegion{
-		ClusterId:    clusterID,
-		DataEpoch:    []byte("data epoch 00001"),
-		Region:       "r1",
-		Account:      "1",
-		Keyrings:     []*storepb.WrappedKeyring{{Provider: w.Provider, KeyId: w.KeyID, Ciphertext: w.Ciphertext}},
-		Canary:       must(canary, err),
-		FeatureLevel: store.FeatureLevel,
-	}}})
+	command := testcmd.InitRegion(store.FeatureLevel)
+	initial := command.GetInitRegion()
+	w, canary, err := keys.Generate(t.Context(), r.root, "r1", initial.ClusterId)
+	initial.Keyrings = []*storepb.WrappedKeyring{{Provider: w.Provider, KeyId: w.KeyID, Ciphertext: w.Ciphertext}}
+	initial.Canary = must.Get(canary, err)
+	r.mustApply(t, command)
 	return r
 }
 
@@ -120,7 +110,7 @@ func (r *testRegion) apply(c *storepb.Command) *storepb.Result {
 	c.StampUnixMs = time.Now().UnixMilli()
 	c.Origin = &storepb.Origin{Node: "n1"}
 	r.index++
-	return must(r.state.Apply([]store.Entry{{Index: r.index, Term: 1, Data: must(proto.Marshal(c))}}))[0]
+	return must.Get(r.state.Apply([]store.Entry{{Index: r.index, Term: 1, Data: must.Get(proto.Marshal(c))}}))[0]
 }
 
 func (r *testRegion) mustApply(t *testing.T, c *storepb.Command) {
@@ -139,7 +129,7 @@ func (r *testRegion) mustEdit(t *testing.T, change func(*draft) error) {
 
 // currentDraft returns an editable copy of the region's keyring. The copy is closed at the end of the test.
 func (r *testRegion) currentDraft(t *testing.T) *draft {
-	d := must(r.read(t.Context()))
+	d := must.Get(r.read(t.Context()))
 	t.Cleanup(d.Close)
 	return d
 }

@@ -8,6 +8,7 @@ import (
 	"meridian/cluster/keys"
 	"meridian/cluster/protocol"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -88,7 +89,7 @@ func TestRestoreKeepsWhatTheListKnowsAboutAHolder(t *testing.T) {
 	reset.Listed[0].ErasedUntilIndex = 5
 	removed := protocol.KeyHolder{Kind: protocol.HolderRecovery, KeyID: "spare", Removed: time.Now()}
 	reset.Listed = append(reset.Listed, removed)
-	d := must(reset.draft(time.Now()))
+	d := must.Get(reset.draft(time.Now()))
 	defer d.Close()
 	if got := d.Content.Holders[0].OpensFrom.GetIndex(); got != 5 {
 		t.Errorf("the root key opens the KEKs from index %d on, want 5", got)
@@ -103,11 +104,11 @@ func TestRestoreStartsARewrapUnderANewKEK(t *testing.T) {
 	tier.Slow(t)
 	reset := newReset(t)
 	now := time.Now()
-	command := must(reset.Command(t.Context(), 77, now))
+	command := must.Get(reset.Command(t.Context(), 77, now))
 	if !command.NeedsBackup {
 		t.Error("the restore asks for no backup")
 	}
-	restored := must(reset.Host.Open(t.Context(), reset.Region.WithKeyring(command)))
+	restored := must.Get(reset.Host.Open(t.Context(), reset.Region.WithKeyring(command)))
 	defer restored.Close()
 	if got := restored.Content.CurrentKek; got.GetIndex() != 77 || got.GetTimeMs() != now.UnixMilli() {
 		t.Errorf("the current KEK dates from %v, want index 77 at %d", got, now.UnixMilli())

@@ -12,12 +12,13 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
 func TestRewrapFailsIfTheStoreRejectsABatch(t *testing.T) {
 	r := newRegion(t)
-	secret := must(r.cfg.Keys.NewTransportKey(0))
+	secret := must.Get(r.cfg.Keys.NewTransportKey(0))
 	r.mustApply(t, &storepb.Command{Body: &storepb.Command_AddTransportKey{AddTransportKey: secret}})
 	r.mustEdit(t, (*draft).addKEK)
 	rewrapAll := func() (done bool, err error) {
@@ -65,18 +66,18 @@ func TestVerificationCountsTheSecretsThatNeedAnOldKEK(t *testing.T) {
 	r.mustEdit(t, (*draft).addKEK)
 	r.addKey(t, "r1")
 	rewrapper := newRewrapper(r.Custody, r.currentDraft(t))
-	if left := must(rewrapper.verify(t.Context())); left != 2 {
+	if left := must.Get(rewrapper.verify(t.Context())); left != 2 {
 		t.Errorf("before the rewrap, %d secrets are left, want 2", left)
 	}
-	must(rewrapper.rewrapAll(t.Context()))
+	must.Get(rewrapper.rewrapAll(t.Context()))
 	if diff := cmp.Diff(&protocol.RewrapProgress{Done: 3, Total: 3}, r.progress.Load()); diff != "" {
 		t.Errorf("the progress differs (-want +got):\n%s", diff)
 	}
-	if left := must(rewrapper.verify(t.Context())); left != 0 {
+	if left := must.Get(rewrapper.verify(t.Context())); left != 0 {
 		t.Errorf("after the rewrap, %d secrets are left, want none", left)
 	}
 	r.mustEdit(t, (*draft).addKEK)
-	if left := must(rewrapper.verify(t.Context())); left == 0 {
+	if left := must.Get(rewrapper.verify(t.Context())); left == 0 {
 		t.Error("after a further KEK was added, no secret is left; want another pass")
 	}
 }

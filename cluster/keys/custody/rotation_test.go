@@ -18,6 +18,7 @@ import (
 	"meridian/store"
 	"meridian/store/seal"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -51,7 +52,7 @@ func (r *testRegion) addKeyWithMaterial(t *testing.T, wrappedFor string, materia
 		KeyId:     id[:],
 		VersionId: version[:],
 		Algorithm: uint32(algorithm),
-		Wrapped:   must(r.cfg.Keys.Wrap(binding, material)),
+		Wrapped:   must.Get(r.cfg.Keys.Wrap(binding, material)),
 	}}})
 }
 
@@ -66,7 +67,7 @@ func (r *testRegion) skipToRewrap(t *testing.T) {
 // wantRestartable checks that a new process could unwrap every secret with the node's key files alone.
 func (r *testRegion) wantRestartable(t *testing.T) {
 	t.Helper()
-	v := must(r.state.View())
+	v := must.Get(r.state.View())
 	defer v.Close()
 	region, _ := v.Region()
 	key := seal.NewNodeKey(r.nodeKey.Path(), nil)
@@ -76,7 +77,7 @@ func (r *testRegion) wantRestartable(t *testing.T) {
 		t.Fatalf("after a restart, the node would be sealed: %v", err)
 	}
 	defer ring.Close()
-	must(v.Secrets(store.SecretCursor{}, func(s store.StoredSecret) bool {
+	must.Get(v.Secrets(store.SecretCursor{}, func(s store.StoredSecret) bool {
 		if _, err := ring.Unwrap(s.Binding, *s.Wrapped); err != nil {
 			t.Errorf("after a restart, %s would be lost: %v", s, err)
 		}
@@ -102,8 +103,8 @@ func TestEachStepOfARotation(t *testing.T) {
 		}
 		return propose(ctx, c)
 	}
-	operator := func() { must(r.Rotate(t.Context(), false, false)) }
-	leader := func() { must(r.advance(t.Context())) }
+	operator := func() { must.Get(r.Rotate(t.Context(), false, false)) }
+	leader := func() { must.Get(r.advance(t.Context())) }
 	node := func() { keeper.runOnce(t.Context()) }
 	for i, step := range []struct {
 		act  func()
@@ -129,7 +130,7 @@ func TestEachStepOfARotation(t *testing.T) {
 		}
 		r.wantRestartable(t)
 	}
-	described := must(r.Describe(t.Context()))
+	described := must.Get(r.Describe(t.Context()))
 	if described.OldestKEK != 2 || described.CurrentKEK != 2 {
 		t.Errorf("the keyring has the KEKs %d to %d, want only 2", described.OldestKEK, described.CurrentKEK)
 	}
@@ -151,7 +152,7 @@ func TestRotationSurvivesATimeoutOfEachProposal(t *testing.T) {
 			t.Run(fmt.Sprintf("proposal %d, applied %t", failing, isApplied), func(t *testing.T) {
 				r, keeper := newRegionWithNodeKey(t)
 				r.addKey(t, "r1")
-				must(r.Rotate(t.Context(), false, false))
+				must.Get(r.Rotate(t.Context(), false, false))
 				count := 0
 				propose := r.cfg.Propose
 				r.cfg.Propose = func(ctx context.Context, c *storepb.Command) (*storepb.Result, error) {
@@ -161,7 +162,7 @@ func TestRotationSurvivesATimeoutOfEachProposal(t *testing.T) {
 						return propose(ctx, c)
 					}
 					if isApplied {
-						must(propose(ctx, c))
+						must.Get(propose(ctx, c))
 					}
 					return nil, context.DeadlineExceeded
 				}
@@ -171,7 +172,7 @@ func TestRotationSurvivesATimeoutOfEachProposal(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				described := must(r.Describe(t.Context()))
+				described := must.Get(r.Describe(t.Context()))
 				if described.Rotation != nil || count < proposals {
 					t.Errorf("after %d proposals, the rotation is %+v; want it finished", count, described.Rotation)
 				}
@@ -198,7 +199,7 @@ func TestEachChangeOfTheKeyringWakesTheLeaderAndTheNode(t *testing.T) {
 		}
 		defer runInBackground(t, r.Lead)()
 		defer runInBackground(t, r.KeepNodeKey)()
-		must(r.Rotate(t.Context(), false, false))
+		must.Get(r.Rotate(t.Context(), false, false))
 		time.Sleep(time.Millisecond)
 		synctest.Wait()
 		d := r.currentDraft(t)
@@ -275,7 +276,7 @@ func TestRemovalJustBeforeTheRetirementKeepsTheKEKs(t *testing.T) {
 		}
 		return propose(ctx, c)
 	}
-	must(r.advance(t.Context()))
+	must.Get(r.advance(t.Context()))
 	if oldest, current := r.currentDraft(t).Epochs(); oldest != 1 || current != 3 {
 		t.Errorf("the keyring has the KEKs %d to %d, want 1 to 3", oldest, current)
 	}
@@ -293,12 +294,12 @@ func TestSecretsThatARotationGivesUpAreAudited(t *testing.T) {
 		changes = append(changes, c.GetSetKeyring().GetChange())
 		return propose(ctx, c)
 	}
-	must(r.Rotate(t.Context(), true, false))
+	must.Get(r.Rotate(t.Context(), true, false))
 	r.mustEdit(t, (*draft).beginRewrap)
 	if !r.Status().Rotation.GiveUpDamaged {
 		t.Error("the status does not show that the rotation gives up damaged secrets")
 	}
-	must(r.advance(t.Context()))
+	must.Get(r.advance(t.Context()))
 	want := []string{
 		"start a rotation; give up damaged secrets",
 		"add KEK 2",

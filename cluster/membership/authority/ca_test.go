@@ -14,27 +14,22 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"meridian/store/storetest/must"
 )
 
 var now = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
-
 // subject returns the subject of a certificate for the node n1, and its private key in PEM.
 func subject(hosts ...string) (Subject, []byte) {
 	key, text, err := NewKey()
-	return Subject{Key: must(key, err).Public(), Node: "n1", Hosts: hosts}, text
+	return Subject{Key: must.Get(key, err).Public(), Node: "n1", Hosts: hosts}, text
 }
 
 // intermediate returns a company's intermediate CA, which may not sign further CAs. The function edit can change the
 // CA's certificate before it is signed.
 func intermediate(edit func(*x509.Certificate)) (*CA, error) {
-	root := must(New("root", now))
+	root := must.Get(New("root", now))
 	s, key := subject()
 	template := &x509.Certificate{
 		Subject:               pkix.Name{CommonName: "issuing"},
@@ -45,23 +40,23 @@ func intermediate(edit func(*x509.Certificate)) (*CA, error) {
 		MaxPathLenZero:        true,
 	}
 	edit(template)
-	return Parse(Encode(must(root.sign(template, s.Key)), root.Root()), key, nil)
+	return Parse(Encode(must.Get(root.sign(template, s.Key)), root.Root()), key, nil)
 }
 
 // Each CA cross-signs its successor. A client that trusts only an earlier root can then verify the latest certificates.
 func TestClientsOfEarlierCAsKeepWorking(t *testing.T) {
 	s, _ := subject("kms.example")
-	cas := []*CA{must(New("r1", now)), must(New("r1", now)), must(intermediate(func(*x509.Certificate) {}))}
-	cas = append(cas, must(Parse(cas[2].Chain(), must(cas[2].Key()), nil))) // The last CA is installed a second time.
+	cas := []*CA{must.Get(New("r1", now)), must.Get(New("r1", now)), must.Get(intermediate(func(*x509.Certificate) {}))}
+	cas = append(cas, must.Get(Parse(cas[2].Chain(), must.Get(cas[2].Key()), nil))) // The last CA is installed a second time.
 	for i, next := range cas[1:] {
-		if !must(next.CrossSignWith(cas[i], s, now)) {
+		if !must.Get(next.CrossSignWith(cas[i], s, now)) {
 			t.Fatalf("CA %d has not cross-signed the next", i)
 		}
 	}
-	last := must(Parse(cas[3].Chain(), must(cas[3].Key()), cas[3].Bridge()))
+	last := must.Get(Parse(cas[3].Chain(), must.Get(cas[3].Key()), cas[3].Bridge()))
 
 	t.Run("every earlier root verifies a new certificate", func(t *testing.T) {
-		chain := must(last.Issue(s, now, Lifetime))
+		chain := must.Get(last.Issue(s, now, Lifetime))
 		for i, trusted := range cas {
 			_, err := chain[0].Verify(x509.VerifyOptions{
 				DNSName:       "kms.example",
@@ -75,15 +70,15 @@ func TestClientsOfEarlierCAsKeepWorking(t *testing.T) {
 		}
 	})
 	t.Run("a CA that may not sign CAs cannot cross-sign", func(t *testing.T) {
-		next := must(New("r1", now))
-		if must(next.CrossSignWith(last, s, now)) || next.Bridge() != nil {
+		next := must.Get(New("r1", now))
+		if must.Get(next.CrossSignWith(last, s, now)) || next.Bridge() != nil {
 			t.Error("the new CA is cross-signed")
 		}
 	})
 	t.Run("an expired CA cannot cross-sign", func(t *testing.T) {
 		later := now.Add(caLifetime + day)
-		next := must(New("r1", later))
-		if must(next.CrossSignWith(cas[0], s, later)) {
+		next := must.Get(New("r1", later))
+		if must.Get(next.CrossSignWith(cas[0], s, later)) {
 			t.Error("the new CA is cross-signed")
 		}
 	})
@@ -122,13 +117,13 @@ func TestUnusableCAsAreRejected(t *testing.T) {
 }
 
 func TestChainOfACAMustEndAtItsOwnRoot(t *testing.T) {
-	ca := must(intermediate(func(*x509.Certificate) {}))
-	other := must(New("other", now))
+	ca := must.Get(intermediate(func(*x509.Certificate) {}))
+	other := must.Get(New("other", now))
 	for want, chain := range map[string][]byte{
 		"append the certificate of": Encode(ca.Certificate()),
 		"which did not sign it":     Encode(ca.Certificate(), ca.Root(), other.Root()),
 	} {
-		if err := must(Parse(chain, must(ca.Key()), nil)).CheckUsable(now); !strings.Contains(fmt.Sprint(err), want) {
+		if err := must.Get(Parse(chain, must.Get(ca.Key()), nil)).CheckUsable(now); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
@@ -138,12 +133,12 @@ func TestChainOfACAMustEndAtItsOwnRoot(t *testing.T) {
 // previous one.
 func TestRenewals(t *testing.T) {
 	dir := t.TempDir()
-	ca := must(intermediate(func(*x509.Certificate) {}))
-	theirs := must(New("theirs", now))
+	ca := must.Get(intermediate(func(*x509.Certificate) {}))
+	theirs := must.Get(New("theirs", now))
 	s, key := subject("balancer.example")
 	r := &Renewer{Use: API, CertFile: filepath.Join(dir, "api.pem"), CAFile: filepath.Join(dir, "ca.crt"), DataDir: dir}
 	installForeignCertificate := func() {
-		must(0, os.WriteFile(r.CertFile, slices.Concat(key, Encode(must(theirs.Issue(s, now, day))...)), 0o600))
+		must.Get(0, os.WriteFile(r.CertFile, slices.Concat(key, Encode(must.Get(theirs.Issue(s, now, day))...)), 0o600))
 	}
 	installForeignCertificate()
 	for _, step := range []struct {
@@ -163,39 +158,39 @@ func TestRenewals(t *testing.T) {
 		{"the certificate has expired", 350 * day, "fd00:0::1", false, Renewed},
 		{"it already lasts as long as its CA", 351 * day, "fd00:0::1", false, Fresh},
 	} {
-		before := must(os.ReadFile(r.CertFile))
+		before := must.Get(os.ReadFile(r.CertFile))
 		r.Subject.Hosts = []string{step.host}
-		got := must(r.Renew(ca, Encode(ca.Root()), now.Add(step.after), step.force))
+		got := must.Get(r.Renew(ca, Encode(ca.Root()), now.Add(step.after), step.force))
 		if got != step.want {
 			t.Errorf("%s: got the outcome %d, want %d", step.why, got, step.want)
 		}
-		if isUnchanged := bytes.Equal(before, must(os.ReadFile(r.CertFile))); isUnchanged != (got == Fresh) {
+		if isUnchanged := bytes.Equal(before, must.Get(os.ReadFile(r.CertFile))); isUnchanged != (got == Fresh) {
 			t.Errorf("%s: the outcome is %d, but the file is unchanged: %t", step.why, got, isUnchanged)
 		}
 	}
-	leaf := must(tls.LoadX509KeyPair(r.CertFile, r.CertFile)).Leaf
+	leaf := must.Get(tls.LoadX509KeyPair(r.CertFile, r.CertFile)).Leaf
 	if want := []string{"balancer.example", "fd00::1"}; !slices.Equal(Hosts(leaf), want) {
 		t.Errorf("the last certificate is for %v, want %v", Hosts(leaf), want)
 	}
 	if !leaf.NotAfter.Equal(ca.NotAfter()) {
 		t.Errorf("the last certificate expires at %v, want with its CA at %v", leaf.NotAfter, ca.NotAfter())
 	}
-	if !must(ReadFile(r.CAFile))[0].Equal(ca.Root()) {
+	if !must.Get(ReadFile(r.CAFile))[0].Equal(ca.Root()) {
 		t.Error("the CA file does not start with the CA's root")
 	}
 
 	// A certificate that the operator installs later is left alone, even by a forced renewal.
 	installForeignCertificate()
-	if got := must(r.Renew(ca, nil, now, true)); got != Foreign {
+	if got := must.Get(r.Renew(ca, nil, now, true)); got != Foreign {
 		t.Errorf("with the operator's own certificate, got the outcome %d, want Foreign", got)
 	}
-	if !theirs.Signed(must(ReadFile(r.CertFile))[0]) {
+	if !theirs.Signed(must.Get(ReadFile(r.CertFile))[0]) {
 		t.Error("the operator's own certificate is replaced")
 	}
 }
 
 func TestExpiredCAIssuesNoCertificate(t *testing.T) {
-	ca := must(intermediate(func(*x509.Certificate) {}))
+	ca := must.Get(intermediate(func(*x509.Certificate) {}))
 	s, _ := subject("kms.example")
 	if _, err := ca.Issue(s, ca.NotAfter().Add(-time.Second), Lifetime); err != nil {
 		t.Errorf("a second before the CA expires: %v", err)
@@ -246,7 +241,7 @@ func TestRenewerReportsADirectoryThatItCannotWriteTo(t *testing.T) {
 
 // A region that was created with a fast clock must work once that clock is corrected.
 func TestNewCAIsBackdatedByTwoDays(t *testing.T) {
-	if got, want := must(New("root", now)).Root().NotBefore, now.AddDate(0, 0, -2); !got.Equal(want) {
+	if got, want := must.Get(New("root", now)).Root().NotBefore, now.AddDate(0, 0, -2); !got.Equal(want) {
 		t.Errorf("the CA is valid from %v, want %v", got, want)
 	}
 }
@@ -254,7 +249,7 @@ func TestNewCAIsBackdatedByTwoDays(t *testing.T) {
 // A certificate must be valid at once on a host whose clock is up to an hour slow.
 func TestCertificateIsBackdatedByAnHour(t *testing.T) {
 	s, _ := subject("kms.example")
-	cert := must(must(New("root", now)).Issue(s, now, Lifetime))[0]
+	cert := must.Get(must.Get(New("root", now)).Issue(s, now, Lifetime))[0]
 	if want := now.Add(-time.Hour); !cert.NotBefore.Equal(want) {
 		t.Errorf("the certificate is valid from %v, want %v", cert.NotBefore, want)
 	}

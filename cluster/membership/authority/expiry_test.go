@@ -4,9 +4,11 @@ import (
 	"crypto/x509"
 	"testing"
 	"time"
+
+	"meridian/store/storetest/must"
 )
 
-func rootEndingIn(left time.Duration) *CA { return must(New("root", now.Add(left-caLifetime))) }
+func rootEndingIn(left time.Duration) *CA { return must.Get(New("root", now.Add(left-caLifetime))) }
 
 // A region has had four CAs, which expire in 500, 100, 200 and 900 days. Each has cross-signed the next, so that
 // clients that trust an older root keep working. BridgeEnd must return the next time at which some of those clients
@@ -17,7 +19,7 @@ func TestBridgeEndsWhenTheNextOldRootStopsWorking(t *testing.T) {
 	ca := rootEndingIn(500 * day)
 	for _, left := range []time.Duration{100 * day, 200 * day, 900 * day} {
 		next := rootEndingIn(left)
-		must(next.CrossSignWith(ca, s, now))
+		must.Get(next.CrossSignWith(ca, s, now))
 		ca = next
 	}
 	for after, want := range map[time.Duration]time.Time{
@@ -35,8 +37,8 @@ func TestBridgeEndsWhenTheNextOldRootStopsWorking(t *testing.T) {
 // count.
 func TestIssuersEndFollowsOnlyTheChain(t *testing.T) {
 	s, _ := subject("kms.example")
-	ca := must(intermediate(func(*x509.Certificate) {}))
-	chain := must(ca.Issue(s, now, Lifetime))
+	ca := must.Get(intermediate(func(*x509.Certificate) {}))
+	chain := must.Get(ca.Issue(s, now, Lifetime))
 	earlyRoot := *ca.Root()
 	earlyRoot.NotAfter = now.Add(day)
 	for name, test := range map[string]struct {

@@ -8,6 +8,7 @@ import (
 
 	"meridian/store/durable/durabletest"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
 )
 
 // newRenewer returns a Renewer without a renewal record, whose files have a certificate from ca for old.example.
@@ -21,31 +22,31 @@ func newRenewer(t *testing.T, ca *CA) *Renewer {
 		DataDir:  dir,
 		Subject:  s,
 	}
-	must(0, os.WriteFile(r.CertFile, Encode(must(ca.Issue(s, now, Lifetime))...), 0o600))
-	must(0, os.WriteFile(r.CAFile, Encode(ca.Root()), 0o600))
+	must.Get(0, os.WriteFile(r.CertFile, Encode(must.Get(ca.Issue(s, now, Lifetime))...), 0o600))
+	must.Get(0, os.WriteFile(r.CAFile, Encode(ca.Root()), 0o600))
 	return r
 }
 
 // The region has a new CA, and the node a new host name. The renewal stops after each of its writes in turn. The next
 // attempt must finish it, and must not take the old certificate or the old host name for the operator's.
 func TestInterruptedRenewalIsFinishedByTheNextOne(t *testing.T) {
-	old := must(New("old", now))
-	ca := must(New("new", now))
+	old := must.Get(New("old", now))
+	ca := must.Get(New("new", now))
 	trusted := Encode(ca.Root(), old.Root())
 	durabletest.FailEachSync(t, func(t *testing.T, fault *durabletest.Fault) {
 		r := newRenewer(t, old)
-		must(0, r.RecordIssuer(Fingerprint(old.Certificate())))
+		must.Get(0, r.RecordIssuer(Fingerprint(old.Certificate())))
 		r.Subject.Hosts = []string{"new.example"}
 		fault.Run(func() error {
 			_, err := r.Renew(ca, trusted, now, false)
 			return err
 		})
-		if IssuersEnd(must(ReadFile(r.CertFile)), must(ReadFile(r.CAFile))).IsZero() {
+		if IssuersEnd(must.Get(ReadFile(r.CertFile)), must.Get(ReadFile(r.CAFile))).IsZero() {
 			t.Error("the CA file lacks the issuer of the node's certificate")
 		}
 
-		outcome := must(r.Renew(ca, trusted, now, false))
-		cert := must(ReadFile(r.CertFile))[0]
+		outcome := must.Get(r.Renew(ca, trusted, now, false))
+		cert := must.Get(ReadFile(r.CertFile))[0]
 		if !ca.Signed(cert) {
 			t.Errorf("the next attempt has the outcome %d, and leaves the old CA's certificate in place", outcome)
 		}
@@ -58,8 +59,8 @@ func TestInterruptedRenewalIsFinishedByTheNextOne(t *testing.T) {
 // An interrupted renewal can leave files that do not match each other. Only a node with a renewal record may start
 // with such files, so the record must exist from the first write on.
 func TestFirstRenewalCreatesItsRecordBeforeAnyOtherFile(t *testing.T) {
-	old := must(New("old", now))
-	ca := must(New("new", now))
+	old := must.Get(New("old", now))
+	ca := must.Get(New("new", now))
 	durabletest.FailEachSync(t, func(t *testing.T, fault *durabletest.Fault) {
 		r := newRenewer(t, old)
 		fault.Run(func() error {

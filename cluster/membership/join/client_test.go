@@ -19,14 +19,8 @@ import (
 
 	"meridian/cluster/membership/authority"
 	"meridian/cluster/membership/transport"
+	"meridian/store/storetest/must"
 )
-
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
 
 // newHost returns a host on an in-memory network. Every connection that it dials is handled by the function serve.
 func newHost(t *testing.T, serve func(net.Conn)) Host {
@@ -51,7 +45,7 @@ func newHost(t *testing.T, serve func(net.Conn)) Host {
 	})
 	key, _, err := authority.NewKey()
 	return Host{
-		Certificate: must(SelfSigned(must(key, err))),
+		Certificate: must.Get(SelfSigned(must.Get(key, err))),
 		Listener:    bufconn.Listen(bufferBytes),
 		Dial:        func(ctx context.Context, _, _ string) (net.Conn, error) { return server.DialContext(ctx) },
 	}
@@ -59,10 +53,10 @@ func newHost(t *testing.T, serve func(net.Conn)) Host {
 
 // newMember returns the TLS configuration of a member of a new region, and a token for that member.
 func newMember() (*tls.Config, Token) {
-	ca := must(authority.New("cn-1", time.Now()))
+	ca := must.Get(authority.New("cn-1", time.Now()))
 	key, _, err := authority.NewKey()
-	subject := authority.Subject{Key: must(key, err).Public(), Node: "n1", Region: "cn-1"}
-	leaf := must(ca.Issue(subject, time.Now(), time.Hour))[0]
+	subject := authority.Subject{Key: must.Get(key, err).Public(), Node: "n1", Region: "cn-1"}
+	leaf := must.Get(ca.Issue(subject, time.Now(), time.Hour))[0]
 	config := &tls.Config{
 		NextProtos:   []string{transport.ProtocolJoin},
 		Certificates: []tls.Certificate{{Certificate: [][]byte{leaf.Raw, ca.Root().Raw}, PrivateKey: key}},

@@ -14,11 +14,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"meridian/cluster/membership/joinsecret"
+	"meridian/store/storetest/must"
 )
 
 var (
-	regionSecret = must(joinsecret.New([]byte("the join secret of the region under test")))
-	otherSecret  = must(joinsecret.New([]byte("the join secret of some other region")))
+	regionSecret = must.Get(joinsecret.New([]byte("the join secret of the region under test")))
+	otherSecret  = must.Get(joinsecret.New([]byte("the join secret of some other region")))
 )
 
 // proofCase is a proof that one side of a connection knows the region's join secret. The proof may be valid or invalid.
@@ -31,13 +32,13 @@ type proofCase struct {
 // proofCases returns the valid proof by which one side of a connection shows that it knows the join secret, and several
 // invalid proofs.
 func proofCases(side, opposite joinsecret.Side) []proofCase {
-	valid := func(conn *tls.Conn) []byte { return must(regionSecret.Proof(conn, side)) }
+	valid := func(conn *tls.Conn) []byte { return must.Get(regionSecret.Proof(conn, side)) }
 	return []proofCase{
 		{"the valid proof", valid, true},
 		{"no proof", func(*tls.Conn) []byte { return nil }, false},
 		{"a truncated proof", func(conn *tls.Conn) []byte { return valid(conn)[:16] }, false},
-		{"another secret", func(conn *tls.Conn) []byte { return must(otherSecret.Proof(conn, side)) }, false},
-		{"the other side's proof", func(conn *tls.Conn) []byte { return must(regionSecret.Proof(conn, opposite)) }, false},
+		{"another secret", func(conn *tls.Conn) []byte { return must.Get(otherSecret.Proof(conn, side)) }, false},
+		{"the other side's proof", func(conn *tls.Conn) []byte { return must.Get(regionSecret.Proof(conn, opposite)) }, false},
 		{"the stored verifier", func(*tls.Conn) []byte { return regionSecret.Verifier() }, false},
 	}
 }
@@ -62,15 +63,15 @@ func TestStarterReportsItsStatusOnlyToACallerWithTheJoinSecret(t *testing.T) {
 	for _, tc := range proofCases(joinsecret.Client, joinsecret.Server) {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				conn := must(newCallerOfStarter(t).connect(t.Context(), "peer:9411", nil))
+				conn := must.Get(newCallerOfStarter(t).connect(t.Context(), "peer:9411", nil))
 				want := unauthenticatedResponse
 				if tc.isValid {
 					want = &Response{
-						Proof:  must(regionSecret.Proof(conn, joinsecret.Server)),
+						Proof:  must.Get(regionSecret.Proof(conn, joinsecret.Server)),
 						Status: &PeerStatus{State: Empty, Region: "cn-1"},
 					}
 				}
-				got := must(exchange(t.Context(), conn, Request{Query: true, Proof: tc.prove(conn)}))
+				got := must.Get(exchange(t.Context(), conn, Request{Query: true, Proof: tc.prove(conn)}))
 				if diff := cmp.Diff(want, got); diff != "" {
 					t.Errorf("the response differs (-want +got):\n%s", diff)
 				}
@@ -82,13 +83,13 @@ func TestStarterReportsItsStatusOnlyToACallerWithTheJoinSecret(t *testing.T) {
 func TestProofOfTheJoinSecretIsUselessOnAnotherConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		caller := newCallerOfStarter(t)
-		first := must(caller.connect(t.Context(), "peer:9411", nil))
-		second := must(caller.connect(t.Context(), "peer:9411", nil))
-		query := Request{Query: true, Proof: must(regionSecret.Proof(first, joinsecret.Client))}
-		if diff := cmp.Diff(unauthenticatedResponse, must(exchange(t.Context(), second, query))); diff != "" {
+		first := must.Get(caller.connect(t.Context(), "peer:9411", nil))
+		second := must.Get(caller.connect(t.Context(), "peer:9411", nil))
+		query := Request{Query: true, Proof: must.Get(regionSecret.Proof(first, joinsecret.Client))}
+		if diff := cmp.Diff(unauthenticatedResponse, must.Get(exchange(t.Context(), second, query))); diff != "" {
 			t.Errorf("on another connection, the response differs (-want +got):\n%s", diff)
 		}
-		if got := must(exchange(t.Context(), first, query)); got.Status == nil {
+		if got := must.Get(exchange(t.Context(), first, query)); got.Status == nil {
 			t.Errorf("on the proof's own connection, the response is %+v, want a status", got)
 		}
 	})
@@ -134,8 +135,8 @@ func TestStarterIgnoresAResponseWithoutTheJoinSecret(t *testing.T) {
 
 func TestStarterAcceptsAResponseWithTheJoinSecret(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		prove := func(conn *tls.Conn) []byte { return must(regionSecret.Proof(conn, joinsecret.Server)) }
-		if got := must(callPeer(t, Response{Node: "n2"}, prove)); got.Node != "n2" {
+		prove := func(conn *tls.Conn) []byte { return must.Get(regionSecret.Proof(conn, joinsecret.Server)) }
+		if got := must.Get(callPeer(t, Response{Node: "n2"}, prove)); got.Node != "n2" {
 			t.Errorf("admitted as %q, want n2", got.Node)
 		}
 		const rejection = "the region is full"
@@ -162,7 +163,7 @@ func TestStarterCountsAsJoiningOnlyDuringItsRequests(t *testing.T) {
 		var requests atomic.Int32
 		config, _ := newMember()
 		starter.Host = newHost(t, serveTLS(config, func(conn *tls.Conn, r Request) Response {
-			proof := must(regionSecret.Proof(conn, joinsecret.Server))
+			proof := must.Get(regionSecret.Proof(conn, joinsecret.Server))
 			if got := starter.joining.Load(); got == r.Query {
 				t.Errorf("the request is a query: %t, and the host counts as joining: %t", r.Query, got)
 			}
@@ -177,7 +178,7 @@ func TestStarterCountsAsJoiningOnlyDuringItsRequests(t *testing.T) {
 			}
 			return Response{Proof: proof, Node: "n2"}
 		}))
-		if got := must(starter.Run(t.Context())); got.Node != "n2" {
+		if got := must.Get(starter.Run(t.Context())); got.Node != "n2" {
 			t.Errorf("admitted as %q, want n2", got.Node)
 		}
 		if !starter.joining.Load() {
@@ -196,7 +197,7 @@ func TestJoiningStarterReportsItsStateToPeers(t *testing.T) {
 		joining.joining.Store(true)
 		peer := &Starter{Secret: regionSecret}
 		peer.Host = newHost(t, func(raw net.Conn) { joining.serveQuery(tls.Server(raw, config)) })
-		got := must(peer.call(t.Context(), "host:9411", Request{Query: true}, connectTimeout))
+		got := must.Get(peer.call(t.Context(), "host:9411", Request{Query: true}, connectTimeout))
 		if got.Status.State != Joining {
 			t.Errorf("the host reports the state %q, want %q", got.Status.State, Joining)
 		}

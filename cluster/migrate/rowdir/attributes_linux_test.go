@@ -13,6 +13,7 @@ import (
 	"meridian/cluster/migrate/migratetest"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/migrate/undo"
+	"meridian/store/storetest/must"
 )
 
 // eachRewrite runs a subtest for each way in which a file is rewritten: a migration in place, a migration to another
@@ -33,10 +34,10 @@ func eachRewrite(t *testing.T, keepModTime bool, prepare, check func(t *testing.
 			if how == "rollback" {
 				change := undo.Change{Key: "sub/a.dek", Before: []byte(encoded("kabc")), After: []byte(encoded("abc"))}
 				_, err := dir.Restore(t.Context(), []undo.Change{change}, false)
-				must(t, errors.Join(err, dir.Close()))
+				must.OK(t, errors.Join(err, dir.Close()))
 			} else {
 				_, err := migrate.Run(t.Context(), cfg)
-				must(t, err)
+				must.OK(t, err)
 			}
 			if content, err := os.ReadFile(path); string(content) != encoded("kabc") {
 				t.Fatalf("the file was not rewritten: %q, %v", content, err)
@@ -53,10 +54,10 @@ func TestRewrittenFileGetsALaterSecondUnlessItKeepsItsTime(t *testing.T) {
 		for _, age := range []time.Duration{48 * time.Hour, 0, -time.Hour} {
 			old := time.Now().Add(-age).Truncate(time.Second)
 			eachRewrite(t, keeps, func(t *testing.T, path string) {
-				must(t, os.Chtimes(path, old, old))
+				must.OK(t, os.Chtimes(path, old, old))
 			}, func(t *testing.T, path string) {
 				info, err := os.Stat(path)
-				must(t, err)
+				must.OK(t, err)
 				got := info.ModTime()
 				isNew := got.Unix() > old.Unix() && time.Since(got) < time.Hour
 				if keeps && !got.Equal(old) || !keeps && !isNew {
@@ -79,7 +80,7 @@ func TestRewrittenFileAndItsDirectoryKeepTheirACL(t *testing.T) {
 		if err := unix.Setxattr(path, name, []byte(acl), 0); err != nil {
 			t.Skipf("the file system accepts no ACL: %v", err)
 		}
-		must(t, unix.Setxattr(filepath.Dir(path), name, []byte(acl), 0))
+		must.OK(t, unix.Setxattr(filepath.Dir(path), name, []byte(acl), 0))
 	}, func(t *testing.T, path string) {
 		for _, path := range []string{path, filepath.Dir(path)} {
 			got := make([]byte, len(acl))

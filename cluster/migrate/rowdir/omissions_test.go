@@ -9,14 +9,8 @@ import (
 	"testing"
 
 	"meridian/cluster/migrate/migratetest"
+	"meridian/store/storetest/must"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // A pattern without a slash matches file names at any depth. "**" matches across directories, braces are literal, and
 // "[!...]" negates a class. With LegacyGlob, as in earlier releases, "**" is like "*", and "!" is an ordinary character.
@@ -67,18 +61,18 @@ func TestWalkNamesEachPlaceThatItPassesOver(t *testing.T) {
 	for link, target := range map[string]string{
 		"link.dek": "a.dek", "link.txt": filepath.Join(dir, "a.txt"), "volume": t.TempDir(), "unmounted": "../none",
 	} {
-		must(t, os.Symlink(target, filepath.Join(dir, link)))
+		must.OK(t, os.Symlink(target, filepath.Join(dir, link)))
 	}
-	must(t, syscall.Mkfifo(filepath.Join(dir, "fifo.dek"), 0o600))
-	must(t, os.Chmod(filepath.Join(dir, "closed"), 0))
-	t.Cleanup(func() { must(t, os.Chmod(filepath.Join(dir, "closed"), 0o700)) })
+	must.OK(t, syscall.Mkfifo(filepath.Join(dir, "fifo.dek"), 0o600))
+	must.OK(t, os.Chmod(filepath.Join(dir, "closed"), 0))
+	t.Cleanup(func() { must.OK(t, os.Chmod(filepath.Join(dir, "closed"), 0o700)) })
 	want := []string{".meridian-1.dek", "fifo.dek", "link.dek", "orphan.dek.context", "unmounted", "volume"}
 	if os.Geteuid() != 0 {
 		want = slices.Insert(want, 1, "closed")
 	}
 
 	omitted, err := FindOmissions(t.Context(), Config{Dir: dir, Glob: "*.dek*"})
-	must(t, err)
+	must.OK(t, err)
 	var got []string
 	for _, place := range omitted.PassedOver {
 		got = append(got, place.Path)

@@ -15,6 +15,7 @@ import (
 	"meridian/cluster/migrate/migratetest"
 	"meridian/cluster/migrate/undo"
 	"meridian/crypto"
+	"meridian/store/storetest/must"
 )
 
 // pairsByName maps a file's name to its old and new ciphertext.
@@ -114,10 +115,10 @@ func TestPairsOfARunInPlace(t *testing.T) {
 		t.Errorf("got %v, %+v, %v; want no pairs, and two replaced files", found, counts, err)
 	}
 	// Next, raw.dek is replaced by an oversized file, a.dek is deleted, and sub/c.dek becomes readable again.
-	must(t, os.Remove(at("raw.dek")))
-	must(t, os.WriteFile(at("raw.dek"), make([]byte, maxReplacedBytes+1), 0o600))
-	must(t, os.Remove(at("a.dek")))
-	must(t, os.Remove(at("sub/c.dek.context")))
+	must.OK(t, os.Remove(at("raw.dek")))
+	must.OK(t, os.WriteFile(at("raw.dek"), make([]byte, maxReplacedBytes+1), 0o600))
+	must.OK(t, os.Remove(at("a.dek")))
+	must.OK(t, os.Remove(at("sub/c.dek.context")))
 	found, counts, err = undoPairs(t, base, f)
 	if err != nil || len(found) != 1 || found["sub/c.dek"] != all["sub/c.dek"] ||
 		counts != (undo.Counts{Intact: 1, Replaced: 1, Reverted: 1, Deleted: 1}) {
@@ -201,8 +202,8 @@ func TestPairsOfTwoDirectories(t *testing.T) {
 		"s.dek.context": `{"a":"b"}`,
 		"ctx.dek":       encoded("blob ctx"), // its .context file is a symlink, which the migration does not copy
 	})
-	must(t, os.Symlink("a.dek", filepath.Join(dir, "link.dek")))
-	must(t, os.Symlink("s.dek.context", filepath.Join(dir, "ctx.dek.context")))
+	must.OK(t, os.Symlink("a.dek", filepath.Join(dir, "link.dek")))
+	must.OK(t, os.Symlink("s.dek.context", filepath.Join(dir, "ctx.dek.context")))
 	cfg, _ := dirConfig(t, base, &markingMethod{migratetest.Mirror{Size: 2}})
 	cfg.Store = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input})
 	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts != (journal.Counts{Moved: 3, Failed: 5}) {

@@ -16,6 +16,7 @@ import (
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/migratetest"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/store/storetest/must"
 )
 
 // If another program changes, deletes or replaces a file while it is being migrated, that change is kept, and the
@@ -135,8 +136,8 @@ func TestFolderToAnotherKeepsModes(t *testing.T) {
 	modes := map[string]fs.FileMode{"s": fs.ModeDir | 0o777, "s/t": fs.ModeDir | 0o570, "s/t/a.dek": 0o600, "s/t/a.dek.context": 0o664}
 	for name, mode := range modes {
 		at := filepath.Join(dir, name)
-		must(t, os.Chmod(at, mode))
-		must(t, os.Chtimes(at, migratetest.Past, migratetest.Past.Add(time.Duration(len(name))*time.Hour)))
+		must.OK(t, os.Chmod(at, mode))
+		must.OK(t, os.Chtimes(at, migratetest.Past, migratetest.Past.Add(time.Duration(len(name))*time.Hour)))
 		if os.Geteuid() == 0 {
 			if err := os.Chown(at, 12345, 23456); err != nil {
 				t.Fatal(err)

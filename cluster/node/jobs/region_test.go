@@ -17,6 +17,7 @@ import (
 	"meridian/store"
 	"meridian/store/storepb"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/testcmd"
 )
 
 const (
@@ -67,15 +68,7 @@ func newRegion(t *testing.T) *region {
 		WaitReleased: func(context.Context, uint64) error { return r.step("WaitReleased") },
 		DiskLow:      func() bool { return r.isDiskLow },
 	})
-	r.mustApply(&storepb.Command{Body: &storepb.Command_InitRegion{InitRegion: &storepb.InitRegion{
-		ClusterId:    []byte("cluster id 00001"),
-		DataEpoch:    []byte("data epoch 00001"),
-		Region:       "r1",
-		Account:      "1",
-		Keyrings:     []*storepb.WrappedKeyring{{Provider: "file", KeyId: "k", Ciphertext: []byte("keyring")}},
-		Canary:       []byte("canary"),
-		FeatureLevel: store.FeatureLevel,
-	}}})
+	r.mustApply(testcmd.InitRegion(store.FeatureLevel))
 	return r
 }
 

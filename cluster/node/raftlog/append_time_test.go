@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"meridian/cluster/base/disk"
+	"meridian/store/storetest/must"
 )
 
 // An append hangs for three seconds, and the log is then idle. AppendTime must grow only during the append.
@@ -20,7 +21,7 @@ func TestAppendTimeGrowsOnlyDuringAnAppend(t *testing.T) {
 			t.Errorf("during the append, AppendTime is %v; want 3s", got)
 		}
 		close(backend.block)
-		must(t, <-done)
+		must.OK(t, <-done)
 		time.Sleep(time.Minute)
 		if got := l.AppendTime(); got != 3*time.Second {
 			t.Errorf("a minute after the append, AppendTime is %v; want 3s", got)

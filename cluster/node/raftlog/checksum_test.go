@@ -8,6 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+
+	"meridian/store/storetest/must"
 )
 
 // diskInMemory is a log in memory that a test can damage.
@@ -36,14 +38,14 @@ func TestChecksumLogReturnsWhatWasStored(t *testing.T) {
 				{Index: 2, Term: 1, Type: raft.LogNoop},
 				{Index: 3, Term: 4, Type: raft.LogCommand, Data: []byte("command"), Extensions: []byte("more")},
 			}
-			must(t, c.StoreLogs(entries[:2]))
-			must(t, c.StoreLog(entries[2]))
+			must.OK(t, c.StoreLogs(entries[:2]))
+			must.OK(t, c.StoreLog(entries[2]))
 			if string(entries[0].Data) != "voters" {
 				t.Error("Raft's own entry was changed")
 			}
 			for _, want := range entries {
 				var got raft.Log
-				must(t, c.GetLog(want.Index, &got))
+				must.OK(t, c.GetLog(want.Index, &got))
 				if got.Index != want.Index || got.Term != want.Term || got.Type != want.Type ||
 					string(got.Data) != string(want.Data) || string(got.Extensions) != string(want.Extensions) {
 					t.Errorf("entry %d: %+v, want %+v", want.Index, got, *want)
@@ -53,8 +55,8 @@ func TestChecksumLogReturnsWhatWasStored(t *testing.T) {
 			if err := c.GetLog(9, &none); !errors.Is(err, raft.ErrLogNotFound) {
 				t.Errorf("missing entry: %v; want raft.ErrLogNotFound", err)
 			}
-			must(t, c.Set([]byte("name"), []byte("value")))
-			must(t, c.SetUint64([]byte("CurrentTerm"), 7))
+			must.OK(t, c.Set([]byte("name"), []byte("value")))
+			must.OK(t, c.SetUint64([]byte("CurrentTerm"), 7))
 			if v, err := c.Get([]byte("name")); err != nil || string(v) != "value" {
 				t.Errorf(`value %q, %v; want "value" and no error`, v, err)
 			}
@@ -68,17 +70,10 @@ func TestChecksumLogReturnsWhatWasStored(t *testing.T) {
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func boltLog(t *testing.T) logBackend {
 	db, err := raftboltdb.New(boltOptions(filepath.Join(t.TempDir(), "raft.db")))
-	must(t, err)
-	t.Cleanup(func() { must(t, db.Close()) })
+	must.OK(t, err)
+	t.Cleanup(func() { must.OK(t, db.Close()) })
 	return db
 }
 
@@ -88,9 +83,9 @@ func TestChecksumLogDetectsEveryCorruption(t *testing.T) {
 	d := newDisk()
 	c := checksumLog{d}
 	entry := &raft.Log{Index: 5, Term: 2, Type: raft.LogCommand, Data: []byte("disable the key"), Extensions: []byte("x")}
-	must(t, c.StoreLog(entry))
+	must.OK(t, c.StoreLog(entry))
 	var stored raft.Log
-	must(t, d.GetLog(5, &stored))
+	must.OK(t, d.GetLog(5, &stored))
 	damage := map[string]func(*raft.Log){
 		"term":       func(l *raft.Log) { l.Term++ },
 		"type":       func(l *raft.Log) { l.Type = raft.LogNoop },
@@ -107,14 +102,14 @@ func TestChecksumLogDetectsEveryCorruption(t *testing.T) {
 	for name, change := range damage {
 		bad := stored
 		change(&bad)
-		must(t, d.StoreLog(&bad))
+		must.OK(t, d.StoreLog(&bad))
 		var got raft.Log
 		if err := c.GetLog(5, &got); !errors.Is(err, ErrLogCorrupt) {
 			t.Errorf("%s: GetLog returned %v, %+v; want ErrLogCorrupt", name, err, got)
 		}
 	}
 
-	must(t, c.SetUint64([]byte("CurrentTerm"), 7))
+	must.OK(t, c.SetUint64([]byte("CurrentTerm"), 7))
 	good := d.values["CurrentTerm"]
 	for i := range good {
 		bad := append([]byte(nil), good...)

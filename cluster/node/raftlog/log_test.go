@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+
+	"meridian/store/storetest/must"
 )
 
 // Raft empties the log when it installs a snapshot, but only if the log declares itself monotonic. Otherwise a former
@@ -132,7 +134,7 @@ func TestRaftLogIsSynced(t *testing.T) {
 func TestNewestConfigurationIsKnownFromWritesAndScans(t *testing.T) {
 	backend := checksumLog{raft.NewInmemStore()}
 	entries := []*raft.Log{{Index: 1}, {Index: 2, Type: raft.LogConfiguration}, {Index: 3}}
-	must(t, backend.StoreLogs(entries))
+	must.OK(t, backend.StoreLogs(entries))
 	for name, learn := range map[string]func(*Log) error{
 		"StoreLogs":          func(l *Log) error { return l.StoreLogs(entries) },
 		"FindConfigurations": func(l *Log) error { return l.FindConfigurations(1, 3) },
@@ -142,7 +144,7 @@ func TestNewestConfigurationIsKnownFromWritesAndScans(t *testing.T) {
 		},
 	} {
 		l := &Log{backend: backend, watchdog: disk.NewWatchdog(time.Minute, nil)}
-		must(t, learn(l))
+		must.OK(t, learn(l))
 		if got := l.NewestConfiguration(); got != 2 {
 			t.Errorf("after %s, the newest configuration is entry %d; want 2", name, got)
 		}

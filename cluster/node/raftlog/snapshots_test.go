@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -15,11 +16,11 @@ func TestUnverifiedOrUnreadableSnapshotNeedsACheck(t *testing.T) {
 	tier.Slow(t)
 	s, good, _ := newSnapshots(t)
 	sink := receive(t, s, 1, good, len(good))
-	must(t, sink.Close())
+	must.OK(t, sink.Close())
 	wantCheckAfterOpen := func(when string, want bool) {
 		t.Helper()
 		if _, content, err := s.Open(sink.ID()); err == nil {
-			must(t, content.Close())
+			must.OK(t, content.Close())
 		} else if !want {
 			t.Errorf("%s: Open returned %v; want no error", when, err)
 		}
@@ -37,11 +38,11 @@ func TestUnverifiedOrUnreadableSnapshotNeedsACheck(t *testing.T) {
 	wantCheckAfterOpen("just written", false)
 
 	s, err := OpenSnapshots(s.dir, s.limits, hclog.NewNullLogger())
-	must(t, err)
+	must.OK(t, err)
 	wantCheckAfterOpen("after a restart", true)
-	must(t, s.Check(t.Context(), sink.ID(), always))
+	must.OK(t, s.Check(t.Context(), sink.ID(), always))
 	wantCheckAfterOpen("after a check", false)
-	must(t, os.Truncate(filepath.Join(s.Path(sink.ID()), snapshotState), 10))
+	must.OK(t, os.Truncate(filepath.Join(s.Path(sink.ID()), snapshotState), 10))
 	wantCheckAfterOpen("truncated", true)
 }
 
@@ -52,7 +53,7 @@ func TestSnapshotThatIsNotKeptLeavesNoFiles(t *testing.T) {
 	wantNoFiles := func(when string) {
 		t.Helper()
 		left, err := filepath.Glob(s.Path("*"))
-		must(t, err)
+		must.OK(t, err)
 		if len(left) > 0 {
 			t.Fatalf("%s, the directory has %q; want nothing", when, left)
 		}
@@ -62,17 +63,17 @@ func TestSnapshotThatIsNotKeptLeavesNoFiles(t *testing.T) {
 	}
 	wantNoFiles("after a damaged snapshot")
 
-	must(t, receive(t, s, 2, good, len(good)).Cancel())
+	must.OK(t, receive(t, s, 2, good, len(good)).Cancel())
 	wantNoFiles("after a cancelled snapshot")
 
 	complete := receive(t, s, 3, good, len(good))
-	must(t, complete.Close())
-	must(t, s.Remove(complete.ID()))
+	must.OK(t, complete.Close())
+	must.OK(t, s.Remove(complete.ID()))
 	wantNoFiles("after a removal")
 
 	interrupted := receive(t, s, 4, good, len(good))
 	defer func() { _ = interrupted.Cancel() }() // closes its files
 	_, err := OpenSnapshots(s.dir, s.limits, hclog.NewNullLogger())
-	must(t, err)
+	must.OK(t, err)
 	wantNoFiles("after a crash during a snapshot")
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"meridian/store/storetest/must"
 )
 
 var errCrashed = errors.New("the process has crashed")
@@ -36,15 +38,15 @@ func (s *crashingStore) SetUint64(key []byte, value uint64) error {
 func TestCrashDuringAnAbstentionGrantsNoVote(t *testing.T) {
 	for writes := 0; ; writes++ {
 		disk := Values{raft.NewInmemStore()}
-		must(t, disk.Set([]byte(keyCandidate), []byte("b")))
-		must(t, disk.Raise(keyVoteTerm, 3))
-		must(t, disk.Raise(keyTerm, 3))
+		must.OK(t, disk.Set([]byte(keyCandidate), []byte("b")))
+		must.OK(t, disk.Raise(keyVoteTerm, 3))
+		must.OK(t, disk.Raise(keyTerm, 3))
 		errAbstain := Values{&crashingStore{disk, writes}}.Abstain(5)
 
 		candidate, errCandidate := disk.Bytes(keyCandidate)
 		voteTerm, errVoteTerm := disk.Uint64(keyVoteTerm)
 		term, errTerm := disk.Term()
-		must(t, errors.Join(errCandidate, errVoteTerm, errTerm))
+		must.OK(t, errors.Join(errCandidate, errVoteTerm, errTerm))
 		if voteTerm == 5 && string(candidate) == "b" {
 			t.Errorf("after %d writes, the node has voted for b in term 5; want no vote", writes)
 		}

@@ -16,6 +16,7 @@ import (
 	"meridian/cluster/base/disk"
 	"meridian/store"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
 )
 
 func always() bool { return true }
@@ -37,32 +38,32 @@ func newSnapshots(t *testing.T) (s *Snapshots, good, bad []byte) {
 	dir := memdir.New(t)
 	path := filepath.Join(dir, "state.db")
 	state, err := store.Open(store.Config{Path: path, InitialMmapSize: 1 << 20})
-	must(t, err)
+	must.OK(t, err)
 	defer state.Close()
 	entry := store.Entry{Index: 1, Term: 1, Kind: store.Configuration, Data: raft.EncodeConfiguration(testMembers)}
 	_, err = state.Apply([]store.Entry{entry})
-	must(t, err)
+	must.OK(t, err)
 	view, err := state.Snapshot()
-	must(t, err)
+	must.OK(t, err)
 	defer view.Close()
 	var before, after bytes.Buffer
-	must(t, view.Persist(&before))
+	must.OK(t, view.Persist(&before))
 	file, err := os.ReadFile(path)
-	must(t, err)
-	must(t, os.WriteFile(path, bytes.ReplaceAll(file, []byte("first-node"), []byte("girst-node")), 0o600))
-	must(t, view.Persist(&after))
+	must.OK(t, err)
+	must.OK(t, os.WriteFile(path, bytes.ReplaceAll(file, []byte("first-node"), []byte("girst-node")), 0o600))
+	must.OK(t, view.Persist(&after))
 	s, err = OpenSnapshots(dir, disk.Limits{Free: disk.FreeBytes}, hclog.NewNullLogger())
-	must(t, err)
+	must.OK(t, err)
 	return s, before.Bytes(), after.Bytes()
 }
 
 // receive writes content to a new snapshot in chunks, as Raft does with one from the leader. The caller closes the sink.
 func receive(t *testing.T, s *Snapshots, index uint64, content []byte, chunkSize int) raft.SnapshotSink {
 	sink, err := s.Create(1, index, 1, testMembers, 1, new(raft.InmemTransport))
-	must(t, err)
+	must.OK(t, err)
 	for chunk := range slices.Chunk(content, chunkSize) {
 		_, err := sink.Write(chunk)
-		must(t, err)
+		must.OK(t, err)
 	}
 	return sink
 }
@@ -73,13 +74,13 @@ func TestDamagedSnapshotDoesNotReplaceAnIntactOne(t *testing.T) {
 	s, good, bad := newSnapshots(t)
 	for i, chunkSize := range []int{1, 1000, sinkBufferBytes - 1, sinkBufferBytes, sinkBufferBytes + 1, len(good)} {
 		index := uint64(i + 1)
-		must(t, receive(t, s, index, good, chunkSize).Close())
+		must.OK(t, receive(t, s, index, good, chunkSize).Close())
 		if err := receive(t, s, 100, bad, chunkSize).Close(); !errors.Is(err, store.ErrCorrupt) {
 			t.Errorf("a damaged snapshot closed with %v; want ErrCorrupt", err)
 		}
 		newest, _, err := s.Newest()
-		must(t, err)
-		must(t, s.Check(t.Context(), newest.ID, always))
+		must.OK(t, err)
+		must.OK(t, s.Check(t.Context(), newest.ID, always))
 		if newest.Index != index {
 			t.Errorf("the newest snapshot has index %d; want %d", newest.Index, index)
 		}
@@ -94,23 +95,23 @@ func TestCancelledVerificationDoesNotReportCorruption(t *testing.T) {
 	if err := Verify(ctx, sink, always); !errors.Is(err, context.Canceled) || errors.Is(err, store.ErrCorrupt) {
 		t.Errorf("got %v; want only context.Canceled", err)
 	}
-	must(t, sink.Cancel())
+	must.OK(t, sink.Cancel())
 }
 
 // Each bit of a snapshot's meta.json is flipped in turn. The snapshot must then be rejected, or its metadata must
 // decode to the same values as before.
 func TestEachBitOfTheMetadataIsCheckedOrHarmless(t *testing.T) {
 	s, good, _ := newSnapshots(t)
-	must(t, receive(t, s, 1, good, len(good)).Close())
+	must.OK(t, receive(t, s, 1, good, len(good)).Close())
 	want, _, err := s.Newest()
-	must(t, err)
+	must.OK(t, err)
 	path := filepath.Join(s.Path(want.ID), "meta.json")
 	text, err := os.ReadFile(path)
-	must(t, err)
+	must.OK(t, err)
 	for bit := range 8 * len(text) {
 		changed := bytes.Clone(text)
 		changed[bit/8] ^= 1 << (bit % 8)
-		must(t, os.WriteFile(path, changed, 0o600))
+		must.OK(t, os.WriteFile(path, changed, 0o600))
 		got, _, err := s.Newest()
 		if err != nil || got == nil {
 			continue
@@ -127,11 +128,11 @@ func TestEachBitOfTheMetadataIsCheckedOrHarmless(t *testing.T) {
 func TestUnlistedSnapshotIsRemovedButNotAnUnfinishedOne(t *testing.T) {
 	s, good, _ := newSnapshots(t)
 	unlisted := receive(t, s, 1, good, len(good))
-	must(t, unlisted.Close())
-	must(t, os.Truncate(filepath.Join(s.Path(unlisted.ID()), "meta.json"), 10))
+	must.OK(t, unlisted.Close())
+	must.OK(t, os.Truncate(filepath.Join(s.Path(unlisted.ID()), "meta.json"), 10))
 	unfinished := receive(t, s, 2, good, len(good))
-	must(t, receive(t, s, 3, good, len(good)).Close())
-	must(t, unfinished.Close())
+	must.OK(t, receive(t, s, 3, good, len(good)).Close())
+	must.OK(t, unfinished.Close())
 	if _, err := os.Stat(s.Path(unlisted.ID())); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the snapshot with damaged metadata remains: %v", err)
 	}

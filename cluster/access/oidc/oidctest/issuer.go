@@ -14,6 +14,8 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
+
+	"meridian/store/storetest/must"
 )
 
 // The claims iss and aud of the tokens that Claims describes.
@@ -33,7 +35,7 @@ type Key struct {
 func NewKey(tb testing.TB, id string) *Key {
 	tb.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	must(tb, err)
+	must.OK(tb, err)
 	return &Key{id, jose.ES256, private}
 }
 
@@ -41,7 +43,7 @@ func NewKey(tb testing.TB, id string) *Key {
 func NewRSAKey(tb testing.TB, id string, bits int) *Key {
 	tb.Helper()
 	private, err := rsa.GenerateKey(rand.Reader, bits)
-	must(tb, err)
+	must.OK(tb, err)
 	return &Key{id, jose.RS256, private}
 }
 
@@ -53,7 +55,7 @@ func KeySet(tb testing.TB, keys ...*Key) string {
 		set.Keys = append(set.Keys, jose.JSONWebKey{Key: k.private.Public(), KeyID: k.ID, Use: "sig"})
 	}
 	text, err := json.Marshal(set)
-	must(tb, err)
+	must.OK(tb, err)
 	return string(text)
 }
 
@@ -74,11 +76,11 @@ func (k *Key) Sign(tb testing.TB, claims jwt.Claims, objects ...string) string {
 	tb.Helper()
 	key := jose.SigningKey{Algorithm: k.algorithm, Key: jose.JSONWebKey{Key: k.private, KeyID: k.ID}}
 	signer, err := jose.NewSigner(key, nil)
-	must(tb, err)
+	must.OK(tb, err)
 	builder := jwt.Signed(signer).Claims(claims)
 	for _, object := range objects {
 		var fields map[string]json.RawMessage
-		must(tb, json.Unmarshal([]byte(cmp.Or(object, "{}")), &fields))
+		must.OK(tb, json.Unmarshal([]byte(cmp.Or(object, "{}")), &fields))
 		more := map[string]any{}
 		for name, value := range fields {
 			more[name] = value
@@ -86,13 +88,6 @@ func (k *Key) Sign(tb testing.TB, claims jwt.Claims, objects ...string) string {
 		builder = builder.Claims(more)
 	}
 	token, err := builder.Serialize()
-	must(tb, err)
+	must.OK(tb, err)
 	return token
-}
-
-func must(tb testing.TB, err error) {
-	tb.Helper()
-	if err != nil {
-		tb.Fatal(err)
-	}
 }

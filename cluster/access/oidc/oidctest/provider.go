@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/oauth2"
+
+	"meridian/store/storetest/must"
 )
 
 // Provider is an OpenID provider on the loopback interface that approves every sign-in. It supports the authorization
@@ -51,7 +53,7 @@ func NewProvider(tb testing.TB, key *Key, claims func() string) *Provider {
 }
 
 func (p *Provider) newCode(r *http.Request) string {
-	must(p.tb, r.ParseForm())
+	must.OK(p.tb, r.ParseForm())
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	code := rand.Text()
@@ -81,7 +83,7 @@ func (p *Provider) serveToken(w http.ResponseWriter, r *http.Request) {
 	for _, token := range tokens {
 		p.issued = append(p.issued, token)
 	}
-	must(p.tb, json.NewEncoder(w).Encode(tokens))
+	must.OK(p.tb, json.NewEncoder(w).Encode(tokens))
 }
 
 // Issued returns all tokens that the provider has sent.

@@ -10,6 +10,7 @@ import (
 
 	"meridian/cluster/membership/clusterpb"
 	"meridian/cluster/protocol"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -26,7 +27,7 @@ func TestResponseOfTheLeaderIsComplete(t *testing.T) {
 	r.admit(a)
 	r.admit(previous)
 	a.RecordApplied("b", 6)
-	must(t, a.values.Abstain(3))
+	must.OK(t, a.values.Abstain(3))
 	r.leader = protocol.Peer{ID: "a", Address: "a:1"}
 	a.cfg.Barrier = func(context.Context) error { return a.cfg.Log.StoreLog(&raft.Log{Index: 7, Term: 2}) }
 
@@ -58,14 +59,14 @@ func TestNewRunOfAPeerReplacesItsRecordedRunAndIndex(t *testing.T) {
 		a := r.start("a", "a:1", openLog(t))
 		b := r.start("b", "b:1", openLog(t))
 		a.RecordApplied("b", 6)
-		must(t, b.recordRun(new(runHistory)))
+		must.OK(t, b.recordRun(new(runHistory)))
 		if source == "request" {
 			r.handshake(b, a)
 		} else {
 			r.handshake(a, b)
 		}
 		run, applied, err := a.peerRuns.lookup("b")
-		must(t, err)
+		must.OK(t, err)
 		if !run.equal(*b.run.Load()) {
 			t.Errorf("after a %s, the remembered run is %v; want %v", source, run, b.run.Load())
 		}
@@ -82,7 +83,7 @@ func TestRollbackIsRememberedUntilTheLogHasCaughtUp(t *testing.T) {
 	r := &region{t: t}
 	a := r.start("a", "a:1", openLog(t))
 	lost := &raft.Log{Index: 7, Term: 2}
-	must(t, a.cfg.Log.StoreLog(lost))
+	must.OK(t, a.cfg.Log.StoreLog(lost))
 	a.RecordApplied("b", lost.Index)
 	log := openLog(t)
 	for _, start := range []string{"first", "second"} {
@@ -96,14 +97,14 @@ func TestRollbackIsRememberedUntilTheLogHasCaughtUp(t *testing.T) {
 		}
 	}
 
-	must(t, log.StoreLog(lost))
+	must.OK(t, log.StoreLog(lost))
 	b := r.start("b", "b:1", log)
 	r.admit(b)
 	if b.RolledBackAt() != 0 {
 		t.Error("the node reports a rollback after it has caught up; want none")
 	}
 	var history runHistory
-	must(t, b.values.Load(keyHistory, &history))
+	must.OK(t, b.values.Load(keyHistory, &history))
 	if history.RequiredLog != (protocol.LogPosition{}) {
 		t.Errorf("the node still requires the log to reach %v; want no such position", history.RequiredLog)
 	}
@@ -140,7 +141,7 @@ func TestStepsOfAMoveToANewAddress(t *testing.T) {
 
 	// The next start looks for a duplicate at the address of this run.
 	var history runHistory
-	must(t, b.values.Load(keyHistory, &history))
+	must.OK(t, b.values.Load(keyHistory, &history))
 	if history.Address != "b:2" {
 		t.Errorf("node b has stored %q as the address of its last run; want b:2", history.Address)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/membership/clusterpb"
 	"meridian/cluster/protocol"
+	"meridian/store/storetest/must"
 )
 
 // The member "b" starts at a new address, and sends its handshake to "a", which calls it back.
@@ -34,7 +35,7 @@ func TestHandshakeFromAnUnreachableAddress(t *testing.T) {
 	t.Run("is rejected and reported", func(t *testing.T) {
 		a := newAdmitter(t)
 		response, err := a.HandleHandshake(t.Context(), "b", request)
-		must(t, err)
+		must.OK(t, err)
 		if !response.Moved || response.LetIn {
 			t.Errorf("got the response %v; want a rejection of the address", response)
 		}

@@ -11,14 +11,15 @@ import (
 	"meridian/cluster/node/raftlog"
 	"meridian/cluster/protocol"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 func peerListOf(t *testing.T, identity string) *PeerList {
 	t.Helper()
 	voters := []protocol.Peer{{ID: "a", Address: "a:1", Voter: true}, {ID: "b", Address: "b:1", Voter: true}}
 	b, err := OpenPeerList(raftlog.Values{StableStore: openLog(t)}, voters, func() lease.Instant { return 0 })
-	must(t, err)
-	must(t, b.ApplyDesiredMembership([]byte(identity), time.Time{}, new(storepb.Roster)))
+	must.OK(t, err)
+	must.OK(t, b.ApplyDesiredMembership([]byte(identity), time.Time{}, new(storepb.Roster)))
 	return b
 }
 
@@ -28,16 +29,16 @@ func peerListOf(t *testing.T, identity string) *PeerList {
 // another region's list must fail.
 func TestPeerListsMergeToTheSameResultInAnyOrder(t *testing.T) {
 	news := []*PeerList{peerListOf(t, "r"), peerListOf(t, "r"), peerListOf(t, "r")}
-	must(t, news[0].announceAddress("a", "earlier:1", 4))
-	must(t, news[1].announceAddress("a", "later:1", 5))
-	must(t, news[2].ApplyDesiredMembership([]byte("r"), time.Time{}, &storepb.Roster{Seats: []*storepb.Seat{
+	must.OK(t, news[0].announceAddress("a", "earlier:1", 4))
+	must.OK(t, news[1].announceAddress("a", "later:1", 5))
+	must.OK(t, news[2].ApplyDesiredMembership([]byte("r"), time.Time{}, &storepb.Roster{Seats: []*storepb.Seat{
 		{Id: "a", Address: "first:1", Key: []byte("k")},
 		{Id: "b", Role: storepb.Seat_REMOVED},
 	}}))
 	for _, order := range [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
 		b := peerListOf(t, "r")
 		for _, i := range order {
-			must(t, b.Merge(news[i].Marshal()))
+			must.OK(t, b.Merge(news[i].Marshal()))
 		}
 		for field, value := range map[string]struct{ got, want string }{
 			"address":      {b.AddressOf("a"), "later:1"},
@@ -66,8 +67,8 @@ func TestPeerListsMergeToTheSameResultInAnyOrder(t *testing.T) {
 // directions.
 func TestPeerListsOfAForkedRegionDoNotMerge(t *testing.T) {
 	own, forked := peerListOf(t, "r"), peerListOf(t, "r")
-	must(t, own.Apply(10, raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "a"}, {ID: "b"}}})))
-	must(t, forked.Apply(20, raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "a"}, {ID: "x"}}})))
+	must.OK(t, own.Apply(10, raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "a"}, {ID: "b"}}})))
+	must.OK(t, forked.Apply(20, raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "a"}, {ID: "x"}}})))
 	if err := own.Merge(forked.Marshal()); !errors.Is(err, errForeign) {
 		t.Errorf("merging the forked list returned %v; want errForeign", err)
 	}
@@ -82,7 +83,7 @@ func TestPeerListsOfAForkedRegionDoNotMerge(t *testing.T) {
 // The peer list has a public key for a node that is not a member. PinnedKey must not return it.
 func TestKeyOfANonMemberIsNotPinned(t *testing.T) {
 	b := peerListOf(t, "region")
-	must(t, b.update(func(p *peerData) { p.mergeNode("made-up", nodeInfo{Key: []byte("k")}) }))
+	must.OK(t, b.update(func(p *peerData) { p.mergeNode("made-up", nodeInfo{Key: []byte("k")}) }))
 	if key := b.PinnedKey("made-up"); key != nil {
 		t.Errorf("the pinned key is %q; want none", key)
 	}

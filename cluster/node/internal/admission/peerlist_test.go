@@ -17,14 +17,8 @@ import (
 	"meridian/store/storepb"
 	"meridian/store/storetest/fields"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func openLog(t *testing.T) *raftlog.Log {
 	t.Helper()
@@ -36,8 +30,8 @@ func openLogIn(t *testing.T, dir string) *raftlog.Log {
 	log, err := raftlog.Open(dir, func(raft.StableStore) error { return nil }, raftlog.Options{
 		Logger: hclog.NewNullLogger(), Watch: disk.NewWatchdog(time.Minute, nil), Fail: func(err error) { t.Error(err) },
 	})
-	must(t, err)
-	t.Cleanup(func() { must(t, log.Close()) })
+	must.OK(t, err)
+	t.Cleanup(func() { must.OK(t, log.Close()) })
 	return log
 }
 
@@ -48,7 +42,7 @@ func openPeerList(t *testing.T, log *raftlog.Log, first ...string) *PeerList {
 		members = append(members, protocol.Peer{ID: id, Address: id + ":1", Voter: true})
 	}
 	b, err := OpenPeerList(raftlog.Values{StableStore: log}, members, func() lease.Instant { return 0 })
-	must(t, err)
+	must.OK(t, err)
 	return b
 }
 
@@ -75,7 +69,7 @@ func TestPeerListFollowsTheAppliedConfiguration(t *testing.T) {
 		for _, id := range step.applied {
 			c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id + ":2")})
 		}
-		must(t, b.Apply(step.index, raft.EncodeConfiguration(c)))
+		must.OK(t, b.Apply(step.index, raft.EncodeConfiguration(c)))
 		for _, b := range []*PeerList{b, openPeerList(t, log, "a", "edited")} {
 			for _, id := range (ids{"a", "b", "c", "x", "edited"}) {
 				if got, want := b.Has(id), slices.Contains(step.members, id); got != want {
@@ -110,9 +104,9 @@ func (s *failingStore) Set(key, value []byte) error {
 func TestChangeIsSavedThenPublishedThenAnnounced(t *testing.T) {
 	stable := &failingStore{StableStore: openLog(t)}
 	list, err := OpenPeerList(raftlog.Values{StableStore: stable}, nil, func() lease.Instant { return 0 })
-	must(t, err)
+	must.OK(t, err)
 	servers := []raft.Server{{ID: "a", Address: "a:1"}, {ID: "b", Address: "b:1"}}
-	must(t, list.Apply(1, raft.EncodeConfiguration(raft.Configuration{Servers: servers})))
+	must.OK(t, list.Apply(1, raft.EncodeConfiguration(raft.Configuration{Servers: servers})))
 	select {
 	case <-list.Changed():
 	default:
@@ -131,7 +125,7 @@ func TestChangeIsSavedThenPublishedThenAnnounced(t *testing.T) {
 		t.Error("the removal took effect although it was not saved")
 	}
 	stable.err = nil
-	must(t, list.Apply(2, withoutB))
+	must.OK(t, list.Apply(2, withoutB))
 	if want := []string{"b is removed: true", "b is a member: false"}; !slices.Equal(calls, want) {
 		t.Errorf("the callbacks saw %q; want %q", calls, want)
 	}
@@ -141,13 +135,13 @@ func TestChangeIsSavedThenPublishedThenAnnounced(t *testing.T) {
 func TestEmptyListAdoptsTheWholeListOfAMember(t *testing.T) {
 	member := openPeerList(t, openLog(t))
 	servers := []raft.Server{{ID: "a", Address: "a:1"}}
-	must(t, member.Apply(1, raft.EncodeConfiguration(raft.Configuration{Servers: servers})))
+	must.OK(t, member.Apply(1, raft.EncodeConfiguration(raft.Configuration{Servers: servers})))
 	restored := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
-	must(t, member.ApplyDesiredMembership([]byte("identity"), restored, &storepb.Roster{Seats: []*storepb.Seat{
+	must.OK(t, member.ApplyDesiredMembership([]byte("identity"), restored, &storepb.Roster{Seats: []*storepb.Seat{
 		{Id: "b", Role: storepb.Seat_REMOVED, Address: "b:1", Key: []byte("key")},
 	}}))
 	joiner := openPeerList(t, openLog(t))
-	must(t, joiner.Merge(member.Marshal()))
+	must.OK(t, joiner.Merge(member.Marshal()))
 	fields.WantAllSet(t, joiner.current.Load())
 	if got, want := string(joiner.Marshal()), string(member.Marshal()); got != want {
 		t.Errorf("the joining node has the list %s; want %s", got, want)

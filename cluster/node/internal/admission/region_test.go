@@ -16,6 +16,7 @@ import (
 	"meridian/cluster/membership/clusterpb"
 	"meridian/cluster/node/raftlog"
 	"meridian/cluster/protocol"
+	"meridian/store/storetest/must"
 )
 
 // region simulates the voters a and b, which have only an Admitter and call each other without a network. Their
@@ -78,13 +79,13 @@ func (r *region) admit(a *Admitter) {
 	r.t.Helper()
 	err := a.WaitForAdmission(r.t.Context(), func(string) {})
 	r.running.Wait()
-	must(r.t, err)
+	must.OK(r.t, err)
 }
 
 // handshake sends the handshake of one node to another.
 func (r *region) handshake(from, to *Admitter) *clusterpb.EnterResponse {
 	r.t.Helper()
 	reply := from.handshake(r.t.Context(), protocol.Peer{ID: to.cfg.Self})
-	must(r.t, reply.err)
+	must.OK(r.t, reply.err)
 	return reply.EnterResponse
 }

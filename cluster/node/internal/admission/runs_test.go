@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/membership/clusterpb"
 	"meridian/cluster/protocol"
+	"meridian/store/storetest/must"
 )
 
 // A node keeps a history of its latest starts ("runs"). If a peer remembers a run that this history lacks, the node's
@@ -55,7 +56,7 @@ func TestHandshakeOfAnUnknownNodeLeavesNoTrace(t *testing.T) {
 		Leader: func() protocol.Peer { return protocol.Peer{ID: "a"} },
 	})
 	before, err := os.ReadFile(filepath.Join(dir, "raft.db"))
-	must(t, err)
+	must.OK(t, err)
 	for size, want := range map[int]codes.Code{0: codes.InvalidArgument, tokenBytes: codes.OK, tokenBytes + 1: codes.InvalidArgument} {
 		resp, err := a.HandleHandshake(t.Context(), "x", &clusterpb.EnterRequest{Run: &clusterpb.Run{Start: 7, Token: make([]byte, size)}})
 		if status.Code(err) != want || resp.GetLetIn() || resp.GetRemembered().GetStart() != 0 {
@@ -64,7 +65,7 @@ func TestHandshakeOfAnUnknownNodeLeavesNoTrace(t *testing.T) {
 		}
 	}
 	after, err := os.ReadFile(filepath.Join(dir, "raft.db"))
-	must(t, err)
+	must.OK(t, err)
 	if !bytes.Equal(before, after) {
 		t.Error("the handshakes of an unknown node have changed raft.db")
 	}

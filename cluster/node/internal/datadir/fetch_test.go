@@ -14,8 +14,9 @@ import (
 	"meridian/cluster/membership/clusterpb"
 	"meridian/cluster/node/internal/snapshot"
 	"meridian/store"
-	"meridian/store/storepb"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
+	"meridian/store/storetest/testcmd"
 	"meridian/store/storetest/tier"
 )
 
@@ -68,24 +69,15 @@ func (s *receivedState) Recv() (*clusterpb.FetchStateResponse, error) {
 func TestFetchedSnapshotEqualsThatOfThePeer(t *testing.T) {
 	tier.Slow(t)
 	source := openDirWithSnapshot(t)
-	initRegion, err := proto.Marshal(&storepb.Command{
-		Id:          []byte("command id 00001"),
-		Version:     store.CommandVersion,
-		StampUnixMs: 1_800_000_000_000,
-		Body: &storepb.Command_InitRegion{InitRegion: &storepb.InitRegion{
-			ClusterId:    []byte("cluster id 00001"),
-			DataEpoch:    []byte("data epoch 00001"),
-			Region:       "r1",
-			Account:      "1",
-			Keyrings:     []*storepb.WrappedKeyring{{Provider: "file", KeyId: "k", Ciphertext: []byte("keyring")}},
-			Canary:       []byte("canary"),
-			FeatureLevel: store.FeatureLevel,
-		}},
-	})
-	must(t, err)
+	first := testcmd.InitRegion(store.FeatureLevel)
+	first.Id = []byte("command id 00001")
+	first.Version = store.CommandVersion
+	first.StampUnixMs = 1_800_000_000_000
+	initRegion, err := proto.Marshal(first)
+	must.OK(t, err)
 	const applied = snapshotIndex + 1
 	_, err = source.Store.Apply([]store.Entry{{Index: applied, Term: 3, Data: initRegion}})
-	must(t, err)
+	must.OK(t, err)
 	source.env.Life.Running.Store(true)
 	peer := &statePeer{lostMessages: 1, service: snapshot.NewService(snapshot.Config{
 		TakeSnapshot: func(context.Context) error { return raft.ErrNotLeader },
@@ -96,7 +88,7 @@ func TestFetchedSnapshotEqualsThatOfThePeer(t *testing.T) {
 		Logger:       source.cfg.Logger,
 	})}
 	d := newDir(t, memdir.New(t))
-	must(t, d.Open(t.Context()))
+	must.OK(t, d.Open(t.Context()))
 	needed := &contents{snapshotFloor: applied} // later than the snapshot that the peer has
 
 	if d.fetchFrom(t.Context(), peer, needed, raft.SnapshotSink.Close) == nil {
@@ -105,16 +97,16 @@ func TestFetchedSnapshotEqualsThatOfThePeer(t *testing.T) {
 	wantEntries(t, d.Log.Snapshots.Path(""))
 
 	peer.lostMessages = 0
-	must(t, d.fetchFrom(t.Context(), peer, needed, raft.SnapshotSink.Close))
+	must.OK(t, d.fetchFrom(t.Context(), peer, needed, raft.SnapshotSink.Close))
 	want, _, err := source.Log.Snapshots.Newest()
-	must(t, err)
+	must.OK(t, err)
 	got, _, err := d.Log.Snapshots.Newest()
-	must(t, err)
+	must.OK(t, err)
 	if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(raft.SnapshotMeta{}, "ID")); diff != "" {
 		t.Errorf("the fetched snapshot (-want +got):\n%s", diff)
 	}
 	bound, err := d.Identity.Stable.Bytes(KeyCluster)
-	must(t, err)
+	must.OK(t, err)
 	if want := "cluster id 00001" + "data epoch 00001"; string(bound) != want {
 		t.Errorf("the log is bound to %q; want %q", bound, want)
 	}

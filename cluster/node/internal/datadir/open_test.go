@@ -20,15 +20,9 @@ import (
 	"meridian/store"
 	"meridian/store/durable/durabletest"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // newDir returns the Dir of node a, the only member of region r1. It is not open yet.
 func newDir(t *testing.T, path string) *Dir {
@@ -46,7 +40,7 @@ func newDir(t *testing.T, path string) *Dir {
 	}
 	cfg.Disk.SetDefaults()
 	volume, err := disk.Open(t.Context(), path, cfg.Disk, cfg.Logger, nil)
-	must(t, err)
+	must.OK(t, err)
 	d := New(cfg, Env{
 		Disk:    volume,
 		Life:    &lifecycle.State{Ctx: t.Context()},
@@ -59,10 +53,10 @@ func newDir(t *testing.T, path string) *Dir {
 
 func closeDir(t *testing.T, d *Dir) {
 	if d.Store != nil {
-		must(t, d.Store.Close())
+		must.OK(t, d.Store.Close())
 	}
 	if d.Log != nil {
-		must(t, d.Log.Close())
+		must.OK(t, d.Log.Close())
 	}
 	d.Store = nil
 	d.Log = nil
@@ -81,11 +75,11 @@ const snapshotIndex = 5
 func openDirWithSnapshot(t *testing.T) *Dir {
 	t.Helper()
 	d := newDir(t, memdir.New(t))
-	must(t, d.Open(t.Context()))
+	must.OK(t, d.Open(t.Context()))
 	members := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a:1"}}})
 	_, err := d.Store.Apply([]store.Entry{{Index: snapshotIndex, Term: 2, Kind: store.Configuration, Data: members}})
-	must(t, err)
-	must(t, snapshot.Create(t.Context(), d.Store, d.Log.Snapshots, snapshot.Options{Idle: d.env.Life.IsIdle}))
+	must.OK(t, err)
+	must.OK(t, snapshot.Create(t.Context(), d.Store, d.Log.Snapshots, snapshot.Options{Idle: d.env.Life.IsIdle}))
 	return d
 }
 
@@ -107,9 +101,9 @@ func TestStartRemovesTheMarkerThatItHasActedOn(t *testing.T) {
 	for _, marker := range []string{CorruptMarker, SuspectMarker, readingMarker, unrepairedMarker} {
 		t.Run(marker, func(t *testing.T) {
 			d := restart(t, openDirWithSnapshot(t))
-			must(t, d.env.Disk.CreateMarker(marker))
-			must(t, d.Open(t.Context()))
-			must(t, d.Repair(t.Context(), nil))
+			must.OK(t, d.env.Disk.CreateMarker(marker))
+			must.OK(t, d.Open(t.Context()))
+			must.OK(t, d.Repair(t.Context(), nil))
 			wantMarkers(t, d.cfg.DataDir)
 			if got := d.Applied(); got != snapshotIndex {
 				t.Errorf("the state is at index %d; want %d", got, snapshotIndex)
@@ -122,10 +116,10 @@ func TestStartRemovesTheMarkerThatItHasActedOn(t *testing.T) {
 func TestDifferingStateStaysMarkedUntilItIsReplaced(t *testing.T) {
 	tier.Slow(t)
 	d := openDirWithSnapshot(t)
-	must(t, d.env.Disk.CreateMarker(DiffersMarker))
+	must.OK(t, d.env.Disk.CreateMarker(DiffersMarker))
 	for range 2 {
 		d = restart(t, d)
-		must(t, d.Open(t.Context()))
+		must.OK(t, d.Open(t.Context()))
 		if err := d.Repair(t.Context(), nil); !errors.Is(err, nodeerr.ErrLogGap) {
 			t.Errorf("without a peer, Repair returned %v; want ErrLogGap", err)
 		}
@@ -146,10 +140,10 @@ func TestIndexOfAQuarantinedSnapshotIsNeverForgotten(t *testing.T) {
 	durabletest.FailEachSync(t, func(t *testing.T, fault *durabletest.Fault) {
 		d := openDirWithSnapshot(t)
 		meta, _, err := d.Log.Snapshots.Newest()
-		must(t, err)
-		must(t, os.Truncate(filepath.Join(d.Log.Snapshots.Path(meta.ID), "state.bin"), 10))
+		must.OK(t, err)
+		must.OK(t, os.Truncate(filepath.Join(d.Log.Snapshots.Path(meta.ID), "state.bin"), 10))
 		fault.Run(d.findSnapshot)
-		must(t, d.findSnapshot())
+		must.OK(t, d.findSnapshot())
 		if d.snapshotFloor != snapshotIndex {
 			t.Errorf("the node must cover index %d; want %d", d.snapshotFloor, snapshotIndex)
 		}
@@ -161,7 +155,7 @@ func TestIndexOfAQuarantinedSnapshotIsNeverForgotten(t *testing.T) {
 func TestCheckOfAHealthyStateClearsEarlierDamage(t *testing.T) {
 	tier.Slow(t)
 	d := openDirWithSnapshot(t)
-	must(t, d.keepDamaged(d.ReportDamage(store.ErrCorrupt), d.checkSpace(1<<50)))
+	must.OK(t, d.keepDamaged(d.ReportDamage(store.ErrCorrupt), d.checkSpace(1<<50)))
 	wantMarkers(t, d.cfg.DataDir, unrepairedMarker)
 
 	scrubber := Scrubber{Dir: d, Hurry: d.env.Life.IsIdle}
@@ -183,12 +177,12 @@ func TestCheckOfAHealthyStateClearsEarlierDamage(t *testing.T) {
 func TestRollbackFoundWhileRunningBlocksTheNextStart(t *testing.T) {
 	tier.Slow(t)
 	d := openDirWithSnapshot(t)
-	must(t, d.CheckRollback(t.Context(), snapshotIndex))
+	must.OK(t, d.CheckRollback(t.Context(), snapshotIndex))
 	if err := d.MarkRolledBack(); !errors.Is(err, nodeerr.ErrRolledBack) {
 		t.Errorf("MarkRolledBack returned %v; want ErrRolledBack", err)
 	}
 	d = restart(t, d)
-	must(t, d.Open(t.Context()))
+	must.OK(t, d.Open(t.Context()))
 	if err := d.CheckRollback(t.Context(), snapshotIndex); !errors.Is(err, nodeerr.ErrRolledBack) {
 		t.Errorf("CheckRollback returned %v; want ErrRolledBack", err)
 	}

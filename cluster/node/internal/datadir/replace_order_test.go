@@ -13,6 +13,7 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 
 	"meridian/store/durable/durabletest"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -77,7 +78,7 @@ func TestInstallStagedSyncsEachStepBeforeTheNext(t *testing.T) {
 func wantEntries(t *testing.T, dir string, want ...string) {
 	t.Helper()
 	got, err := fs.Glob(os.DirFS(dir), "*")
-	must(t, err)
+	must.OK(t, err)
 	if !slices.Equal(got, want) {
 		t.Errorf("%s has the entries %q, want %q", dir, got, want)
 	}
@@ -90,11 +91,11 @@ func TestInstallStagedRemovesTheOldMarkersAndMemberList(t *testing.T) {
 	lock := lockWithOldFile(t)
 	for _, name := range append(slices.Clone(allMarkers), membersFile) {
 		if name != DiffersMarker {
-			must(t, os.WriteFile(lock.Path(name), nil, 0o600))
+			must.OK(t, os.WriteFile(lock.Path(name), nil, 0o600))
 		}
 	}
-	must(t, lock.Stage(writeNewFiles))
-	must(t, lock.InstallStaged())
+	must.OK(t, lock.Stage(writeNewFiles))
+	must.OK(t, lock.InstallStaged())
 	former, err := filepath.Glob(lock.Path(FormerPrefix + "*"))
 	if err != nil || len(former) != 1 {
 		t.Fatalf("the replaced files are in %q (%v), want one directory", former, err)
@@ -113,13 +114,13 @@ func TestAbandonedStagingLeavesNoFiles(t *testing.T) {
 	}
 	wantEntries(t, lock.Name(), "state")
 
-	interruptStaging := func() { must(t, os.MkdirAll(lock.Path(partialDir, NewFilesDir, "leftover"), 0o700)) }
+	interruptStaging := func() { must.OK(t, os.MkdirAll(lock.Path(partialDir, NewFilesDir, "leftover"), 0o700)) }
 	interruptStaging()
-	must(t, lock.Stage(writeNewFiles))
+	must.OK(t, lock.Stage(writeNewFiles))
 	wantEntries(t, lock.Path(StagedDir, NewFilesDir), "log", "state")
 
 	interruptStaging()
-	must(t, DiscardStaged(lock.Name()))
+	must.OK(t, DiscardStaged(lock.Name()))
 	wantEntries(t, lock.Name(), "state")
 }
 
@@ -130,11 +131,11 @@ func TestFilesStagedByRootBelongToTheOwnerOfTheDirectory(t *testing.T) {
 	}
 	const user, group = 1234, 5678
 	lock := lockWithOldFile(t)
-	must(t, lock.Chown(user, group))
-	must(t, lock.Stage(writeNewFiles))
+	must.OK(t, lock.Chown(user, group))
+	must.OK(t, lock.Stage(writeNewFiles))
 	for _, name := range []string{".", "files", "files/log", "files/state"} {
 		info, err := os.Stat(lock.Path(StagedDir, name))
-		must(t, err)
+		must.OK(t, err)
 		if owner := info.Sys().(*syscall.Stat_t); owner.Uid != user || owner.Gid != group {
 			t.Errorf("%s belongs to %d:%d, want %d:%d", name, owner.Uid, owner.Gid, user, group)
 		}

@@ -13,15 +13,9 @@ import (
 	"meridian/cluster/node/internal/datadir"
 	"meridian/store/durable/durabletest"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // A host abandons a restore, and joins a region that is still forming. Its first start must not install the restored
 // files, and must wait for the other founders. The data directory must survive a power loss.
@@ -35,7 +29,7 @@ func TestJoinAfterAnAbandonedRestore(t *testing.T) {
 		Disk:     disk.DefaultLimits(),
 		BootTime: func() time.Duration { return 0 },
 	}}
-	must(t, os.MkdirAll(filepath.Join(host.DataDir, datadir.StagedDir), 0o700))
+	must.OK(t, os.MkdirAll(filepath.Join(host.DataDir, datadir.StagedDir), 0o700))
 	syncs := durabletest.Syncs(t, parent, func() error { return Join(host, &join.Response{Forming: true}) })
 	if !slices.Contains(syncs, ". with data") {
 		t.Errorf("the syncs are %q; want one of the parent of the data directory", syncs)
@@ -44,10 +38,10 @@ func TestJoinAfterAnAbandonedRestore(t *testing.T) {
 		t.Error("the files of the restore are still staged")
 	}
 	log, id, err := datadir.OpenOfflineLog(&host.Config, host.DataDir)
-	must(t, err)
+	must.OK(t, err)
 	defer log.Close()
 	var founding *join.Founding
-	must(t, id.Stable.Load(datadir.KeyFounding, &founding))
+	must.OK(t, id.Stable.Load(datadir.KeyFounding, &founding))
 	if founding == nil {
 		t.Error("the node is not recorded as a founder")
 	}

@@ -20,6 +20,8 @@ import (
 	"meridian/store"
 	"meridian/store/storepb"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/must"
+	"meridian/store/storetest/testcmd"
 	"meridian/store/storetest/tier"
 )
 
@@ -104,29 +106,13 @@ func TestAuditEventsDescribeTheWholeRecovery(t *testing.T) {
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // fillWithRegion creates a region in an empty state, at index 1 of term 4.
 func fillWithRegion(state *store.Store) error {
-	command, err := proto.Marshal(&storepb.Command{
-		Id:          []byte("command id 00001"),
-		Version:     store.CommandVersion,
-		StampUnixMs: 1_700_000_000_000,
-		Body: &storepb.Command_InitRegion{InitRegion: &storepb.InitRegion{
-			ClusterId:    []byte("cluster id 00001"),
-			DataEpoch:    []byte("data epoch 00001"),
-			Region:       "r1",
-			Account:      "1",
-			Keyrings:     []*storepb.WrappedKeyring{{Provider: "file", KeyId: "k", Ciphertext: []byte("keyring")}},
-			Canary:       []byte("canary"),
-			FeatureLevel: store.FeatureLevel,
-		}},
-	})
+	first := testcmd.InitRegion(store.FeatureLevel)
+	first.Id = []byte("command id 00001")
+	first.Version = store.CommandVersion
+	first.StampUnixMs = 1_700_000_000_000
+	command, err := proto.Marshal(first)
 	if err == nil {
 		_, err = state.Apply([]store.Entry{{Index: 1, Term: 4, Data: command}})
 	}
@@ -147,21 +133,21 @@ func TestFilesOfANewRegionAgreeWithEachOther(t *testing.T) {
 	next := &newRegion{cfg: cfg, Report: Report{Index: 1}, revocations: backup.Revocations{Index: 9}}
 	next.makeSoleMember(formerMembership(new(storepb.Roster), []protocol.Peer{{ID: "a"}, {ID: "b"}}))
 	dir := memdir.New(t)
-	must(t, next.build(t.Context(), dir, fillWithRegion))
+	must.OK(t, next.build(t.Context(), dir, fillWithRegion))
 
 	state, err := store.Open(store.Config{Path: filepath.Join(dir, settings.StateFile)})
-	must(t, err)
+	must.OK(t, err)
 	defer state.Close()
 	region, _, err := state.Region()
-	must(t, err)
+	must.OK(t, err)
 	log, id, err := datadir.OpenOfflineLog(&cfg.Config, dir)
-	must(t, err)
+	must.OK(t, err)
 	defer log.Close()
 	end, errEnd := log.End()
 	term, errTerm := id.Stable.Term()
 	cluster, errCluster := id.Stable.Bytes(datadir.KeyCluster)
 	list, errList := admission.OpenPeerList(id.Stable, nil, cfg.BootTime)
-	must(t, errors.Join(errEnd, errTerm, errCluster, errList))
+	must.OK(t, errors.Join(errEnd, errTerm, errCluster, errList))
 
 	type facts struct {
 		End                protocol.LogPosition

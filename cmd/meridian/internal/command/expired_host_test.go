@@ -17,6 +17,7 @@ import (
 	"meridian/cluster/membership/authority"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/store/storetest/must"
 )
 
 const expiredHostConfig = `
@@ -28,23 +29,16 @@ listen:
 access: {root: {id: root, secret: "file://root.secret"}}
 seal: {path: root.key}`
 
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
-
 // A node serves an expired certificate. On the node's host, the commands that diagnose or repair this must still
 // connect, provided that the served certificate is the one in the node's certificate file. No request may be sent if
 // that file has another certificate, if --endpoint is given, or if the command is of any other kind.
 func TestOnlyRepairsOnTheHostAcceptItsExpiredCertificate(t *testing.T) {
 	// The CA is so old that it has expired, and so has each certificate that the function below issues.
-	ca := must(authority.New("expired", time.Now().AddDate(-11, 0, 0)))
+	ca := must.Get(authority.New("expired", time.Now().AddDate(-11, 0, 0)))
 	issue := func() []byte {
 		key, keyPEM, err := authority.NewKey()
-		s := authority.Subject{Key: must(key, err).Public(), Node: "n1", Hosts: []string{"127.0.0.1"}}
-		return append(keyPEM, authority.Encode(must(ca.Issue(s, ca.NotAfter().Add(-time.Hour), authority.Lifetime))...)...)
+		s := authority.Subject{Key: must.Get(key, err).Public(), Node: "n1", Hosts: []string{"127.0.0.1"}}
+		return append(keyPEM, authority.Encode(must.Get(ca.Issue(s, ca.NotAfter().Add(-time.Hour), authority.Lifetime))...)...)
 	}
 	served := issue()
 	var requests atomic.Int32
@@ -53,13 +47,13 @@ func TestOnlyRepairsOnTheHostAcceptItsExpiredCertificate(t *testing.T) {
 		fmt.Fprint(w, "{}")
 	}))
 	server.Config.ErrorLog = log.New(io.Discard, "", 0)
-	server.TLS = &tls.Config{Certificates: []tls.Certificate{must(tls.X509KeyPair(served, served))}}
+	server.TLS = &tls.Config{Certificates: []tls.Certificate{must.Get(tls.X509KeyPair(served, served))}}
 	server.StartTLS()
 	defer server.Close()
 
 	clitest.Isolate(t)
 	dir := os.Getenv(cli.DirVariable)
-	write := func(name string, text []byte) { must(0, os.WriteFile(filepath.Join(dir, name), text, 0o600)) }
+	write := func(name string, text []byte) { must.Get(0, os.WriteFile(filepath.Join(dir, name), text, 0o600)) }
 	write("n1.yaml", fmt.Appendf(nil, expiredHostConfig, server.Listener.Addr()))
 	write("ca.crt", ca.Chain())
 	write("root.secret", []byte("the root secret of this host"))

@@ -21,19 +21,13 @@ import (
 	"meridian/cluster/node/clustertest"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/sockettest"
+	"meridian/store/storetest/must"
 )
 
 const (
 	regionID   = "cn-test-1"
 	rootSecret = "theSecretOfTheConsoleTests"
 )
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // testRegion is a real region of one node, without an audit log, behind a proxy that counts the calls.
 type testRegion struct {
@@ -53,7 +47,7 @@ func startRegion(t *testing.T) *testRegion {
 	}
 	nodes := clustertest.New(t, clustertest.Options{Nodes: 1, Region: regionID, Configure: keepLease})
 	root, err := access.NewRoot(clustertest.Account, access.RootKey{ID: "root", Secret: []byte(rootSecret)})
-	check(t, err)
+	must.OK(t, err)
 	server, err := api.New(api.Config{
 		Backend:    nodes.Node(0),
 		RegionID:   regionID,
@@ -62,7 +56,7 @@ func startRegion(t *testing.T) *testRegion {
 		Identities: root,
 		FirstStart: true,
 	})
-	check(t, err)
+	must.OK(t, err)
 	t.Cleanup(server.Close)
 	node := httptest.NewUnstartedServer(nil)
 	node.Config = server.HTTPServer()
@@ -71,14 +65,14 @@ func startRegion(t *testing.T) *testRegion {
 
 	r := new(testRegion)
 	address, err := url.Parse(node.URL)
-	check(t, err)
+	must.OK(t, err)
 	proxy := httputil.NewSingleHostReverseProxy(address)
 	proxy.ModifyResponse = r.countAndEdit
 	r.proxy = httptest.NewServer(sockettest.BufferRequests(proxy))
 	t.Cleanup(r.proxy.Close)
 	cfg := client.Config{Endpoints: []string{r.proxy.URL}, AccessKeyID: "root", Secret: []byte(rootSecret)}
 	r.Session, err = new(cli.Session).WithTarget(&cli.Target{Config: cfg})
-	check(t, err)
+	must.OK(t, err)
 	t.Cleanup(r.Client.Close)
 	return r
 }
@@ -111,20 +105,20 @@ func params(pairs ...string) map[string]string {
 func (r *testRegion) kms(t *testing.T, action string, pairs ...string) {
 	t.Helper()
 	_, err := r.CallRaw(t.Context(), action, params(pairs...), nil)
-	check(t, err)
+	must.OK(t, err)
 }
 
 // ram is like the method kms, but calls an action on users and policies (RAM is Alibaba Cloud's IAM).
 func (r *testRegion) ram(t *testing.T, action string, pairs ...string) {
 	t.Helper()
 	_, err := r.CallRaw(t.Context(), action, params(pairs...), nil)
-	check(t, err)
+	must.OK(t, err)
 }
 
 func (r *testRegion) createKey(t *testing.T, description string) (id string) {
 	t.Helper()
 	created, err := r.Conn.CreateKey(t.Context(), client.CreateKeyRequest{Description: description})
-	check(t, err)
+	must.OK(t, err)
 	return created.KeyMetadata.KeyID
 }
 
@@ -132,16 +126,16 @@ func (r *testRegion) createKey(t *testing.T, description string) (id string) {
 func startConsole(t *testing.T, regions ...Region) *Console {
 	t.Helper()
 	address, err := ParseAddress("127.0.0.1:0")
-	check(t, err)
+	must.OK(t, err)
 	// Let the overview page wait for a region longer than usual, so that it is complete even on a busy machine.
 	c, err := listen(address, regions, pageTimeout)
-	check(t, err)
+	must.OK(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	served := make(chan error, 1)
 	go func() { served <- c.Serve(ctx) }()
 	t.Cleanup(func() {
 		cancel()
-		check(t, <-served)
+		must.OK(t, <-served)
 	})
 	return c
 }
@@ -155,11 +149,11 @@ type browser struct {
 func logIn(t *testing.T, c *Console) browser {
 	t.Helper()
 	jar, err := cookiejar.New(nil)
-	check(t, err)
+	must.OK(t, err)
 	b := browser{Client: &http.Client{Jar: jar}}
 	resp, err := b.Get(c.URL())
-	check(t, err)
-	check(t, resp.Body.Close())
+	must.OK(t, err)
+	must.OK(t, resp.Body.Close())
 	if resp.StatusCode != http.StatusOK {
 		t.Fatalf("the one-time URL led to status %d; want http.StatusOK", resp.StatusCode)
 	}
@@ -171,10 +165,10 @@ func logIn(t *testing.T, c *Console) browser {
 func (b browser) page(t *testing.T, path string, status int) string {
 	t.Helper()
 	resp, err := b.Get(b.home + path)
-	check(t, err)
+	must.OK(t, err)
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
-	check(t, err)
+	must.OK(t, err)
 	if resp.StatusCode != status {
 		t.Fatalf("%s has status %d, want %d:\n%s", path, resp.StatusCode, status, body)
 	}

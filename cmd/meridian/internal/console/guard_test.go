@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"meridian/store/storetest/must"
 )
 
 const guardedHost = "127.0.0.1:9420"
@@ -98,7 +100,7 @@ func TestUsedURLDoesNotRevealTheSessionsPathOrCookie(t *testing.T) {
 		"http://" + guardedHost + resumeScript: "localStorage",
 	} {
 		dump, err := httputil.DumpResponse(send(g, "GET", target), true)
-		check(t, err)
+		must.OK(t, err)
 		text := string(dump)
 		if !strings.Contains(text, want) || strings.Contains(text, g.directory) || strings.Contains(text, g.cookie) {
 			t.Errorf("%s: want %q, and neither the directory nor the cookie, in:\n%s", target, want, text)

@@ -15,6 +15,7 @@ import (
 	"meridian/cluster/node/clustertest"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/regionstatus"
+	"meridian/store/storetest/must"
 )
 
 // policyOnKeys returns a policy that names the given number of keys. These keys do not exist, so the policy linter has
@@ -37,7 +38,7 @@ func repeat(t *testing.T, count int, do func(i int) error) {
 	for i := range count {
 		group.Go(func() error { return do(i) })
 	}
-	check(t, group.Wait())
+	must.OK(t, group.Wait())
 }
 
 // The region has more keys, aliases, users and policies than the console shows at once: one too many of each. Each page
@@ -178,7 +179,7 @@ func TestUserPageShowsPoliciesAndCredentials(t *testing.T) {
 	r.ram(t, "AttachPolicyToUser", "UserName", "app", "PolicyType", "Custom", "PolicyName", "own")
 	r.ram(t, "AttachPolicyToUser", "UserName", "app", "PolicyType", "System", "PolicyName", "MeridianViewerAccess")
 	keys, err := r.AccessKeys(t.Context(), "app")
-	check(t, err)
+	must.OK(t, err)
 	b := logIn(t, startConsole(t, Region{ID: regionID, Session: r.Session}))
 	b.shows(t, "users", http.StatusOK, `href="user?name=app&amp;region=`+regionID)
 	b.shows(t, "user?name=app", http.StatusOK,
@@ -228,7 +229,7 @@ func TestPagesExplainErrorsAndEmptyLists(t *testing.T) {
 	wrongKey := *r.Target
 	wrongKey.Secret = []byte("not the secret")
 	session, err := r.WithTarget(&wrongKey)
-	check(t, err)
+	must.OK(t, err)
 	defer session.Client.Close()
 	logIn(t, startConsole(t, Region{ID: regionID, Session: session})).
 		shows(t, "", http.StatusOK, `class="badge plain">Unknown<`, "The access key was rejected")

@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/store/storetest/must"
 )
 
 var awkwardTexts = []string{
@@ -22,7 +23,7 @@ func TestShellReadsBackEachWord(t *testing.T) {
 	}
 	line := shell{}.line(newCall("", "words", awkwardTexts...))
 	out, err := exec.Command(bash, "-c", `meridian() { shift; printf '%s\0' "$@"; }; `+line).Output()
-	check(t, err)
+	must.OK(t, err)
 	if got := strings.Split(strings.TrimSuffix(string(out), "\x00"), "\x00"); !slices.Equal(got, awkwardTexts) {
 		t.Errorf("bash read %s as %q; want %q", line, got, awkwardTexts)
 	}

@@ -22,15 +22,9 @@ import (
 	"meridian/cmd/meridian/internal/config"
 	"meridian/store/seal"
 	"meridian/store/storetest/fields"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // serverWithNode returns a server that has a running node, but no configuration yet.
 func serverWithNode(t *testing.T) *server {
@@ -69,7 +63,7 @@ func (s *server) configure(t *testing.T, c *config.Config) partConfigs {
 	}
 	s.cfg = c
 	apiConfig, err := s.apiConfig()
-	check(t, err)
+	must.OK(t, err)
 	return partConfigs{Node: s.clusterConfig(seal.Path("root.key")), API: apiConfig, Audit: s.auditConfig()}
 }
 
@@ -147,7 +141,7 @@ func TestEveryReloadableSettingTakesEffect(t *testing.T) {
 	s := serverWithNode(t)
 	secretFile := func(secret string) string {
 		path := filepath.Join(dir, secret)
-		check(t, os.WriteFile(path, []byte(secret), 0o600))
+		must.OK(t, os.WriteFile(path, []byte(secret), 0o600))
 		return "file://" + path
 	}
 	const oldSecret, newSecret, otherSecret = "the-old-root-secret", "the-new-root-secret", "another-root-secret"
@@ -162,14 +156,14 @@ func TestEveryReloadableSettingTakesEffect(t *testing.T) {
 	}
 	s.loadConfig = func() (*config.Loaded, error) { return config.Load(config.Options{Set: settings}) }
 	loaded, err := s.loadConfig()
-	check(t, err)
+	must.OK(t, err)
 	s.cfg = &loaded.Config
-	check(t, os.Mkdir(s.cfg.Node.Data, 0o700))
-	check(t, s.loadRootAccessKeys())
+	must.OK(t, os.Mkdir(s.cfg.Node.Data, 0o700))
+	must.OK(t, s.loadRootAccessKeys())
 	apiConfig, err := s.apiConfig()
-	check(t, err)
+	must.OK(t, err)
 	s.api, err = api.New(apiConfig)
-	check(t, err)
+	must.OK(t, err)
 	t.Cleanup(s.api.Close)
 
 	accessKey := func(id string) func() any {
@@ -217,7 +211,7 @@ func TestEveryReloadableSettingTakesEffect(t *testing.T) {
 		settings = slices.DeleteFunc(settings, func(setting string) bool { return strings.HasPrefix(setting, path+"=") })
 		settings = append(settings, path+"="+c.value)
 		loaded, err := s.loadConfig()
-		check(t, err)
+		must.OK(t, err)
 
 		s.reload()
 
@@ -239,7 +233,7 @@ func wantSettingsInForce(t *testing.T, s *server, want *config.Config) {
 	}
 	fresh := &server{cfg: want}
 	fresh.publishSettings()
-	check(t, fresh.loadRootAccessKeys())
+	must.OK(t, fresh.loadRootAccessKeys())
 	if diff := cmp.Diff(fresh.comparedSettings.Load(), s.comparedSettings.Load()); diff != "" {
 		t.Fatalf("the published settings (-after a restart +after the reload):\n%s", diff)
 	}

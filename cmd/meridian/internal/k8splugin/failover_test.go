@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/protocol"
+	"meridian/store/storetest/must"
 )
 
 // servingRegion is a fake of whichever region of a pair currently serves the plugin's calls.
@@ -85,9 +86,9 @@ func TestStatusFollowsASeedFromAPartnerThatIsBehind(t *testing.T) {
 	}
 	*region = servingRegion{id: "west", version: firstUUID}
 	encrypted, err := s.Encrypt(t.Context(), &kmsapi.EncryptRequest{Plaintext: []byte(seed)})
-	check(t, err)
+	must.OK(t, err)
 	status, err := s.Status(t.Context(), nil)
-	check(t, err)
+	must.OK(t, err)
 	if want := firstVersion + "/2"; encrypted.KeyId != want || status.KeyId != want {
 		t.Errorf("the seed has the key_id %s and the status %s, want %s", encrypted.KeyId, status.KeyId, want)
 	}

@@ -21,6 +21,7 @@ import (
 	"meridian/cluster/node/clustertest"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/sockettest"
+	"meridian/store/storetest/must"
 )
 
 const (
@@ -28,13 +29,6 @@ const (
 	accessSecret = "theSecretOfThePluginTests"
 	seed         = "a seed of exactly thirty-two b.."
 )
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // testRegion is a real region of one node. It has one key, with the alias alias/kubernetes.
 type testRegion struct {
@@ -47,7 +41,7 @@ func startRegion(t *testing.T) *testRegion {
 	t.Helper()
 	nodes := clustertest.New(t, clustertest.Options{Nodes: 1, Region: "cn-test-1"})
 	root, err := access.NewRoot(clustertest.Account, access.RootKey{ID: "root", Secret: []byte(accessSecret)})
-	check(t, err)
+	must.OK(t, err)
 	server, err := api.New(api.Config{
 		Backend:    nodes.Node(0),
 		RegionID:   "cn-test-1",
@@ -57,7 +51,7 @@ func startRegion(t *testing.T) *testRegion {
 		FirstStart: true,
 		Limits:     api.Limits{VersionInterval: -1},
 	})
-	check(t, err)
+	must.OK(t, err)
 	t.Cleanup(server.Close)
 	r := &testRegion{server: httptest.NewUnstartedServer(nil)}
 	r.server.Config = server.HTTPServer()
@@ -77,7 +71,7 @@ func connect(t *testing.T, cfg client.Config) *client.Client {
 		cfg.Secret = []byte(accessSecret)
 	}
 	c, err := client.New(cfg)
-	check(t, err)
+	must.OK(t, err)
 	t.Cleanup(c.Close)
 	return c
 }
@@ -85,7 +79,7 @@ func connect(t *testing.T, cfg client.Config) *client.Client {
 func (r *testRegion) createKey(t *testing.T) string {
 	t.Helper()
 	created, err := r.CreateKey(t.Context(), client.CreateKeyRequest{})
-	check(t, err)
+	must.OK(t, err)
 	return created.KeyMetadata.KeyID
 }
 
@@ -97,7 +91,7 @@ func (r *testRegion) call(t *testing.T, action, key string) {
 		params["AliasName"] = alias
 	}
 	_, err := r.Call(t.Context(), action, params, nil)
-	check(t, err)
+	must.OK(t, err)
 }
 
 // socketPath returns a path in a new directory.
@@ -123,7 +117,7 @@ func startPlugin(t *testing.T, region Region, socket string) *testPlugin {
 	ctx, cancel := context.WithCancel(context.Background())
 	t.Cleanup(cancel)
 	plugin, err := Start(ctx, Config{Region: region, Key: alias, Socket: socket, OpsAddress: "127.0.0.1:0", Log: log})
-	check(t, err)
+	must.OK(t, err)
 	p.ops = "http://" + plugin.ops.Addr().String()
 	served := make(chan error, 1)
 	go func() { served <- plugin.Serve(ctx) }()
@@ -135,8 +129,8 @@ func startPlugin(t *testing.T, region Region, socket string) *testPlugin {
 	})
 	t.Cleanup(p.stop)
 	conn, err := grpc.NewClient("unix://"+socket, grpc.WithTransportCredentials(insecure.NewCredentials()))
-	check(t, err)
-	t.Cleanup(func() { check(t, conn.Close()) })
+	must.OK(t, err)
+	t.Cleanup(func() { must.OK(t, conn.Close()) })
 	p.KeyManagementServiceClient = kmsapi.NewKeyManagementServiceClient(conn)
 	return p
 }
@@ -153,9 +147,9 @@ func patient(t *testing.T) context.Context {
 func (p *testPlugin) encrypt(t *testing.T) *kmsapi.DecryptRequest {
 	t.Helper()
 	current, err := p.Status(patient(t), &kmsapi.StatusRequest{})
-	check(t, err)
+	must.OK(t, err)
 	encrypted, err := p.Encrypt(patient(t), &kmsapi.EncryptRequest{Plaintext: []byte(seed)})
-	check(t, err)
+	must.OK(t, err)
 	if current.Version != "v2" || current.Healthz != "ok" || current.KeyId != encrypted.KeyId {
 		t.Fatalf("the status is %v, want v2, ok and the key_id %s", current, encrypted.KeyId)
 	}

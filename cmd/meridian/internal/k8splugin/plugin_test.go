@@ -18,6 +18,7 @@ import (
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/healthcheck/healthchecktest"
+	"meridian/store/storetest/must"
 )
 
 // Kubernetes requires that a key_id is never reused. So the plugin must report a new key_id after a rotation, and
@@ -85,7 +86,7 @@ func TestDecryptChecksItsInput(t *testing.T) {
 		wantCode(t, "the key_id "+keyID, err, codes.InvalidArgument)
 	}
 	foreign, err := region.Encrypt(t.Context(), client.EncryptRequest{KeyID: alias, Plaintext: []byte(seed)})
-	check(t, err)
+	must.OK(t, err)
 	for name, ciphertext := range map[string][]byte{
 		"an empty ciphertext":          nil,
 		"a truncated ciphertext":       current.Ciphertext[:len(current.Ciphertext)-1],
@@ -100,17 +101,17 @@ func TestDecryptChecksItsInput(t *testing.T) {
 		CiphertextBlob:    current.Ciphertext,
 		EncryptionContext: map[string]string{"service": "kubernetes"},
 	})
-	check(t, err)
+	must.OK(t, err)
 }
 
 // wantPage fetches a path from the ops listener, and checks the status and that the body contains the lines.
 func (p *testPlugin) wantPage(t *testing.T, path string, status int, lines ...string) {
 	t.Helper()
 	resp, err := http.Get(p.ops + path)
-	check(t, err)
+	must.OK(t, err)
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
-	check(t, err)
+	must.OK(t, err)
 	for _, line := range lines {
 		if resp.StatusCode != status || !strings.Contains(string(body), line+"\n") {
 			t.Errorf("%s: want status %d and %q, got status %d and:\n%s", path, status, line, resp.StatusCode, body)
@@ -152,8 +153,8 @@ func TestHealthAndMetricsFollowTheKeyState(t *testing.T) {
 func hangingNode(t *testing.T) (net.Listener, string) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
-	t.Cleanup(func() { check(t, listener.Close()) })
+	must.OK(t, err)
+	t.Cleanup(func() { must.OK(t, listener.Close()) })
 	return listener, "http://" + listener.Addr().String()
 }
 
@@ -280,7 +281,7 @@ func TestHealthNeedsDecryptionAndTheSocket(t *testing.T) {
 	_, err := plugin.Status(patient(t), &kmsapi.StatusRequest{})
 	wantCode(t, "Status without the permission to decrypt", err, codes.FailedPrecondition)
 	plugin.wantPage(t, "/healthz", http.StatusOK, "healthy")
-	check(t, os.Remove(socket))
+	must.OK(t, os.Remove(socket))
 	plugin.wantPage(t, "/healthz", http.StatusServiceUnavailable, "restart the plugin")
 	plugin.wantPage(t, "/readyz", http.StatusServiceUnavailable, "restart the plugin")
 }

@@ -16,6 +16,7 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/protocol"
+	"meridian/store/storetest/must"
 )
 
 const (
@@ -125,7 +126,7 @@ func TestKeyIDIsNotIssuedUnlessItIsRecorded(t *testing.T) {
 			t.Fatalf("without a directory, got the key_id %q and the error %v; want os.ErrNotExist", keyID, err)
 		}
 	}
-	check(t, os.Mkdir(dir, 0o700))
+	must.OK(t, os.Mkdir(dir, 0o700))
 	if keyID, err := h.keyID(versionOf(keyUUID, "")); err == nil {
 		t.Errorf("a response without a version got the key_id %q", keyID)
 	}

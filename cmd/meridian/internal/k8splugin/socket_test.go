@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"meridian/store/storetest/must"
 )
 
 func anyRegion() Region {
@@ -23,7 +25,7 @@ func TestSocketIsPrivateRegardlessOfTheUmask(t *testing.T) {
 	startPlugin(t, anyRegion(), socket)
 	for path, want := range map[string]os.FileMode{socket: 0o600, filepath.Dir(socket): 0o700} {
 		info, err := os.Stat(path)
-		check(t, err)
+		must.OK(t, err)
 		if info.Mode().Perm() != want {
 			t.Errorf("%s has the mode %s, want %s", path, info.Mode().Perm(), want)
 		}
@@ -32,9 +34,9 @@ func TestSocketIsPrivateRegardlessOfTheUmask(t *testing.T) {
 
 func leaveStaleSocket(t *testing.T, path string) {
 	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: path})
-	check(t, err)
+	must.OK(t, err)
 	listener.SetUnlinkOnClose(false)
-	check(t, listener.Close())
+	must.OK(t, listener.Close())
 }
 
 func TestStaleSocketIsReplaced(t *testing.T) {
@@ -50,33 +52,33 @@ func TestFailedStartKeepsTheFileAtTheSocketsPath(t *testing.T) {
 		name, want string
 		create     func(t *testing.T, path string)
 	}{
-		{"a file", "is not a socket", func(t *testing.T, path string) { check(t, os.WriteFile(path, nil, 0o600)) }},
-		{"a directory", "is not a socket", func(t *testing.T, path string) { check(t, os.Mkdir(path, 0o700)) }},
+		{"a file", "is not a socket", func(t *testing.T, path string) { must.OK(t, os.WriteFile(path, nil, 0o600)) }},
+		{"a directory", "is not a socket", func(t *testing.T, path string) { must.OK(t, os.Mkdir(path, 0o700)) }},
 		{"a link to a stale socket", "is not a socket", func(t *testing.T, path string) {
 			leaveStaleSocket(t, path+"2")
-			check(t, os.Symlink(path+"2", path))
+			must.OK(t, os.Symlink(path+"2", path))
 		}},
 		{"a live socket", "another process is listening", func(t *testing.T, path string) {
 			listener, err := net.Listen("unix", path)
-			check(t, err)
-			t.Cleanup(func() { check(t, listener.Close()) })
+			must.OK(t, err)
+			t.Cleanup(func() { must.OK(t, listener.Close()) })
 		}},
 		{"a live datagram socket", "cannot tell whether", func(t *testing.T, path string) {
 			conn, err := net.ListenPacket("unixgram", path)
-			check(t, err)
-			t.Cleanup(func() { check(t, conn.Close()) })
+			must.OK(t, err)
+			t.Cleanup(func() { must.OK(t, conn.Close()) })
 		}},
 		{"another plugin", "another plugin", func(t *testing.T, path string) { startPlugin(t, anyRegion(), path) }},
 		{"a corrupt history", "line 2 is not", func(t *testing.T, path string) {
 			leaveStaleSocket(t, path)
-			check(t, os.WriteFile(path+".history", []byte(firstVersion+"\ndamaged\n"), 0o600))
+			must.OK(t, os.WriteFile(path+".history", []byte(firstVersion+"\ndamaged\n"), 0o600))
 		}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			socket := socketPath(t)
 			test.create(t, socket)
 			before, err := os.Lstat(socket)
-			check(t, err)
+			must.OK(t, err)
 			_, err = Start(t.Context(), Config{Socket: socket})
 			if err == nil || !strings.Contains(err.Error(), test.want) {
 				t.Errorf("got the error %v, want %q", err, test.want)

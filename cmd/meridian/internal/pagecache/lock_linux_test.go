@@ -14,17 +14,12 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"meridian/store/storetest/must"
 )
 
 // block is a multiple of the memory page size, and of the record size of common file systems.
 const block = 128 << 10
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // writeBlocks writes a file with the given number of used blocks, followed by one unused block. A bbolt meta page at
 // its start records how many are in use.
@@ -37,18 +32,18 @@ func writeBlocks(t *testing.T, path string, count int) {
 	sum := fnv.New64a()
 	sum.Write(meta[:56])
 	binary.NativeEndian.PutUint64(meta[56:], sum.Sum64())
-	must(t, os.WriteFile(path, file, 0o600))
+	must.OK(t, os.WriteFile(path, file, 0o600))
 }
 
 // wantLocked checks how many blocks the kernel reports as locked in memory.
 func wantLocked(t *testing.T, want int) {
 	t.Helper()
 	status, err := os.ReadFile("/proc/self/status")
-	must(t, err)
+	must.OK(t, err)
 	_, rest, _ := strings.Cut(string(status), "VmLck:")
 	var kilobytes int
 	_, err = fmt.Sscan(rest, &kilobytes)
-	must(t, err)
+	must.OK(t, err)
 	if kilobytes<<10 != want*block {
 		t.Fatalf("%d KiB are locked, want %d", kilobytes, want*block>>10)
 	}
@@ -70,7 +65,7 @@ func TestLockFollowsTheFilesUpToTheirSharedLimit(t *testing.T) {
 		f := &lockedFile{path: filepath.Join(t.TempDir(), "file"), limit: 4 * block, left: &left}
 		t.Cleanup(f.release)
 		writeBlocks(t, f.path, 1)
-		must(t, f.lockMore())
+		must.OK(t, f.lockMore())
 		return f
 	}
 	first := newFile()
@@ -78,7 +73,7 @@ func TestLockFollowsTheFilesUpToTheirSharedLimit(t *testing.T) {
 	wantLocked(t, 2)
 
 	writeBlocks(t, first.path, 3)
-	must(t, first.lockMore())
+	must.OK(t, first.lockMore())
 	wantLocked(t, 4)
 
 	writeBlocks(t, second.path, 2)
@@ -88,9 +83,9 @@ func TestLockFollowsTheFilesUpToTheirSharedLimit(t *testing.T) {
 	wantLocked(t, 4)
 
 	writeBlocks(t, first.path+".new", 1)
-	must(t, os.Rename(first.path+".new", first.path))
-	must(t, first.lockMore())
-	must(t, second.lockMore())
+	must.OK(t, os.Rename(first.path+".new", first.path))
+	must.OK(t, first.lockMore())
+	must.OK(t, second.lockMore())
 	wantLocked(t, 3)
 }
 
@@ -110,9 +105,9 @@ func TestMarginIsLockedAsFarAsTheFileAndTheLimitAllow(t *testing.T) {
 			f := &lockedFile{path: filepath.Join(t.TempDir(), "file"), limit: tt.limit, left: &left, margin: tt.margin}
 			defer f.release()
 			writeBlocks(t, f.path, 1)
-			must(t, f.lockMore())
+			must.OK(t, f.lockMore())
 			writeBlocks(t, f.path, 2)
-			must(t, f.lockMore())
+			must.OK(t, f.lockMore())
 			wantLocked(t, int(tt.wantBlocks))
 		})
 	}
@@ -141,17 +136,17 @@ func TestKeepLockedNamesAFileThatDoesNotFit(t *testing.T) {
 func TestLimitAppliesOnlyIfTheKernelEnforcesIt(t *testing.T) {
 	const wanted = 2 * keyBytes
 	var original unix.Rlimit
-	must(t, unix.Getrlimit(unix.RLIMIT_MEMLOCK, &original))
+	must.OK(t, unix.Getrlimit(unix.RLIMIT_MEMLOCK, &original))
 	if original.Max < keyBytes+block {
 		t.Skip("RLIMIT_MEMLOCK is too low")
 	}
-	must(t, unix.Setrlimit(unix.RLIMIT_MEMLOCK, &unix.Rlimit{Cur: keyBytes + block, Max: original.Max}))
-	t.Cleanup(func() { must(t, unix.Setrlimit(unix.RLIMIT_MEMLOCK, &original)) })
+	must.OK(t, unix.Setrlimit(unix.RLIMIT_MEMLOCK, &unix.Rlimit{Cur: keyBytes + block, Max: original.Max}))
+	t.Cleanup(func() { must.OK(t, unix.Setrlimit(unix.RLIMIT_MEMLOCK, &original)) })
 	want := int64(block)
 	memory := make([]byte, wanted)
 	if unix.Mlock(memory) == nil {
 		t.Log("the process has CAP_IPC_LOCK")
-		must(t, unix.Munlock(memory))
+		must.OK(t, unix.Munlock(memory))
 		want = wanted
 	}
 	if got := allowedBytes(wanted); got != want {

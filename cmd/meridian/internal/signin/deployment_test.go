@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"meridian/store/storetest/must"
 )
 
 func region(id, host, ca string) Region {
@@ -48,10 +50,10 @@ func TestEachDeploymentHasOneLogin(t *testing.T) {
 		"a restored copy":    {settingsOf("1", region("east", "x", "X")), "east@x"},
 	} {
 		d := Dir(t.TempDir())
-		must(t, d.SaveLogin(settingsOf("1", east, west), "east", "east", newSession("first", time.Hour)))
-		must(t, d.SaveLogin(c.next, c.next.Regions[0].ID, c.next.Regions[0].ID, newSession("next", time.Hour)))
+		must.OK(t, d.SaveLogin(settingsOf("1", east, west), "east", "east", newSession("first", time.Hour)))
+		must.OK(t, d.SaveLogin(c.next, c.next.Regions[0].ID, c.next.Regions[0].ID, newSession("next", time.Hour)))
 		all, err := d.ReadLogins()
-		must(t, err)
+		must.OK(t, err)
 		var got []string
 		for _, l := range all {
 			got = append(got, l.Name+" "+l.Stored.AccessKeyID)

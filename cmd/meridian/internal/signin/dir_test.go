@@ -14,6 +14,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/crypto"
+	"meridian/store/storetest/must"
 )
 
 const sessionSecret = "the-secret-of-the-session"
@@ -22,18 +23,11 @@ func newSession(id string, lifetime time.Duration) client.Session {
 	return client.Session{AccessKeyID: id, Secret: crypto.Secret(sessionSecret), Token: "t", Expires: time.Now().Add(lifetime)}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func logIn(t *testing.T, d Dir, id string) *Login {
 	t.Helper()
-	must(t, d.SaveLogin(*newSettings("https://idp.test"), "east", "east", newSession(id, time.Hour)))
+	must.OK(t, d.SaveLogin(*newSettings("https://idp.test"), "east", "east", newSession(id, time.Hour)))
 	l, err := d.ReadLogin()
-	must(t, err)
+	must.OK(t, err)
 	return l
 }
 
@@ -62,7 +56,7 @@ func TestLoginIsPrivateAndLogoutKeepsOnlyTheSettings(t *testing.T) {
 		}
 	}
 	text, err := os.ReadFile(d.Path(loginFile))
-	must(t, err)
+	must.OK(t, err)
 	if strings.Contains(string(text), sessionSecret) || !strings.Contains(string(text), "idp.test") {
 		t.Errorf("after the logout, the file is %s; want the settings without the secret", text)
 	}
@@ -74,22 +68,22 @@ func TestCorruptLoginFileSaysToLogInAgain(t *testing.T) {
 	d := Dir(t.TempDir())
 	logIn(t, d, "first")
 	whole, err := os.ReadFile(d.Path(loginFile))
-	must(t, err)
+	must.OK(t, err)
 	for _, text := range []string{
 		"", "null", "{}", string(whole[:len(whole)-2]), strings.Replace(string(whole), "security_token", "x", 1),
 		strings.Replace(string(whole), `"region":"east"`, `"region":"west"`, 1),
 		strings.Replace(string(whole), "{", `{"earlier":[null],`, 1),
 	} {
-		must(t, os.WriteFile(d.Path(loginFile), []byte(text), 0o600))
+		must.OK(t, os.WriteFile(d.Path(loginFile), []byte(text), 0o600))
 		_, err := d.ReadLogin()
 		wantDenial(t, err, "it is damaged. Log in again")
-		must(t, d.DeleteLogins())
+		must.OK(t, d.DeleteLogins())
 		if l, err := d.ReadLogin(); l != nil || err != nil {
 			t.Errorf("after the logout: got %v, %v; want no login", l, err)
 		}
 	}
 	logIn(t, d, "second")
-	must(t, os.Chmod(d.Path(loginFile), 0o640))
+	must.OK(t, os.Chmod(d.Path(loginFile), 0o640))
 	_, err = d.ReadLogin()
 	wantDenial(t, err, "other users can access it")
 	logIn(t, d, "third")
@@ -101,7 +95,7 @@ func TestLoginOfAnotherUserIsIgnored(t *testing.T) {
 	}
 	d := Dir(t.TempDir())
 	logIn(t, d, "first")
-	must(t, os.Chown(d.Path(loginFile), 1, 1))
+	must.OK(t, os.Chown(d.Path(loginFile), 1, 1))
 	if l, err := d.ReadLogin(); l != nil || err != nil {
 		t.Errorf("got %v, %v; want no login", l, err)
 	}
@@ -125,19 +119,19 @@ func TestRunningCommandFollowsTheLogin(t *testing.T) {
 		wantDenial(t, err, "Log in again")
 		// The command picks up a new login, and ignores a later one to another deployment with the same region id.
 		logIn(t, d, "second")
-		must(t, d.SaveLogin(settingsOf("2", region("east", "twin", "")), "east", "east", newSession("twin", time.Hour)))
+		must.OK(t, d.SaveLogin(settingsOf("2", region("east", "twin", "")), "east", "east", newSession("twin", time.Hour)))
 		if id, err := later(time.Second); id != "second" {
 			t.Errorf("after a new login: got the session %q, %v; want second", id, err)
 		}
 		// After a logout, the running command has no session.
 		_, err = d.LogOut("east@east.test")
-		must(t, err)
+		must.OK(t, err)
 		_, err = later(time.Second)
 		wantDenial(t, err, "not logged in")
 		// The command must not pick up a new login that is for another user.
 		other := newSettings("https://idp.test")
 		other.User = "auditors"
-		must(t, d.SaveLogin(*other, "east", "east", newSession("third", time.Hour)))
+		must.OK(t, d.SaveLogin(*other, "east", "east", newSession("third", time.Hour)))
 		_, err = later(time.Second)
 		wantDenial(t, err, "other settings")
 	})
@@ -201,7 +195,7 @@ func TestCacheWarnsOfACorruptFileAndAnUnusableDirectory(t *testing.T) {
 	c := newCache(d, "app", "https://east", warn)
 	c.Save(token, newSession("first", time.Hour))
 	file := d.Path(c.list(workloadPrefix)[0])
-	must(t, os.WriteFile(file, []byte(`{"access_key_secret": "`+sessionSecret), 0o600))
+	must.OK(t, os.WriteFile(file, []byte(`{"access_key_secret": "`+sessionSecret), 0o600))
 	if _, ok := c.Load(token); ok {
 		t.Error("Load returned a session from a corrupt file")
 	}
@@ -249,9 +243,9 @@ func TestNextLoginStartsAtTheChosenRegion(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			d := Dir(filepath.Join(t.TempDir(), "logins"))
-			must(t, d.SaveLogin(c.settings, c.chosen, c.served, newSession("first", time.Hour)))
+			must.OK(t, d.SaveLogin(c.settings, c.chosen, c.served, newSession("first", time.Hour)))
 			l, err := d.ReadLogin()
-			must(t, err)
+			must.OK(t, err)
 			if got := l.ChosenRegion(); got != c.want {
 				t.Errorf("the next login starts at %s, want %s", got, c.want)
 			}

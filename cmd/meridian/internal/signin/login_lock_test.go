@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"meridian/store/durable"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -30,10 +31,10 @@ var loginWriters = map[string]func(d Dir, name string) error{
 func dirWithTwoLogins(t *testing.T) (Dir, string) {
 	t.Helper()
 	d := Dir(t.TempDir())
-	must(t, saveLoginTo(d, "first"))
-	must(t, saveLoginTo(d, "second"))
+	must.OK(t, saveLoginTo(d, "first"))
+	must.OK(t, saveLoginTo(d, "second"))
 	latest, err := d.ReadLogin()
-	must(t, err)
+	must.OK(t, err)
 	return d, latest.Name
 }
 
@@ -50,7 +51,7 @@ func TestWritersOfLoginsKeepAChangeMadeWhileTheyWait(t *testing.T) {
 		t.Run(operation, func(t *testing.T) {
 			d, name := dirWithTwoLogins(t)
 			lock, err := d.lockLogins()
-			must(t, err)
+			must.OK(t, err)
 			defer lock.Close()
 			done := make(chan error, 1)
 			go func() { done <- write(d, name) }()
@@ -63,15 +64,15 @@ func TestWritersOfLoginsKeepAChangeMadeWhileTheyWait(t *testing.T) {
 			}
 
 			all, err := d.ReadLogins()
-			must(t, err)
+			must.OK(t, err)
 			loggedOut := all[1]
 			loggedOut.Stored = nil
-			must(t, d.write(loginFile, storedLogins{*all[0], all[1:]}))
-			must(t, lock.Close())
-			must(t, <-done)
+			must.OK(t, d.write(loginFile, storedLogins{*all[0], all[1:]}))
+			must.OK(t, lock.Close())
+			must.OK(t, <-done)
 
 			all, err = d.ReadLogins()
-			must(t, err)
+			must.OK(t, err)
 			if FindLogin(all, loggedOut.Name).IsActive() {
 				t.Errorf("%s has undone a logout; it must take the lock before it reads the logins", operation)
 			}
@@ -85,7 +86,7 @@ func TestWritersOfLoginsHoldTheLockWhileTheyWrite(t *testing.T) {
 		t.Run(operation, func(t *testing.T) {
 			d, name := dirWithTwoLogins(t)
 			other, err := os.Open(string(d))
-			must(t, err)
+			must.OK(t, err)
 			defer other.Close()
 			wasLocked := false
 			realSync := durable.Sync
@@ -94,7 +95,7 @@ func TestWritersOfLoginsHoldTheLockWhileTheyWrite(t *testing.T) {
 				wasLocked = syscall.Flock(int(other.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == syscall.EWOULDBLOCK
 				return syscall.Flock(int(other.Fd()), syscall.LOCK_UN)
 			}
-			must(t, write(d, name))
+			must.OK(t, write(d, name))
 			if !wasLocked {
 				t.Errorf("%s did not hold the lock at its last sync; it must unlock after it has written", operation)
 			}

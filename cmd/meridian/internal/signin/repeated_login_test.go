@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -18,15 +19,15 @@ func TestRepeatedLoginChangesOnlyTheOrder(t *testing.T) {
 	session := newSession("id", time.Hour)
 	hosts := []string{"a", "b", "c"}
 	logInTo := func(host string) { // all regions have one id, so the later logins need other names
-		must(t, d.SaveLogin(settingsOf(host, region("east", host, host)), "east", "east", session))
+		must.OK(t, d.SaveLogin(settingsOf(host, region("east", host, host)), "east", "east", session))
 	}
 	byName := func() map[string]string {
 		all, err := d.ReadLogins()
-		must(t, err)
+		must.OK(t, err)
 		logins := map[string]string{}
 		for _, l := range all {
 			text, err := json.MarshalIndent(l, "", " ")
-			must(t, err)
+			must.OK(t, err)
 			logins[l.Name] = string(text)
 		}
 		return logins
@@ -44,9 +45,9 @@ func TestRepeatedLoginChangesOnlyTheOrder(t *testing.T) {
 			t.Fatalf("the logins after a second login to %s (-want +got):\n%s", host, diff)
 		}
 		latest, err := d.ReadLogin()
-		must(t, err)
+		must.OK(t, err)
 		_, err = d.LogOut(latest.Name)
-		must(t, err)
+		must.OK(t, err)
 		logInTo(host)
 		if diff := cmp.Diff(want, byName()); diff != "" {
 			t.Fatalf("the logins after a logout and a login to %s (-want +got):\n%s", host, diff)

@@ -12,6 +12,7 @@ import (
 
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/must"
 )
 
 // Root can read every file, so `config check` must check as the user that runs the node.
@@ -21,17 +22,11 @@ func TestConfigCheckAsRootActsAsTheNodesUser(t *testing.T) {
 	}
 	t.Parallel()
 	const nodeUser = 61998
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	r := harness.StartRegions(t, 1, 1)
 	node := r.Layout.Nodes()[0]
 	r.Stop(node)
 	loaded, err := config.Load(config.Options{File: node.ConfigFile})
-	must(err)
+	must.OK(t, err)
 	cfg := &loaded.Config
 	check := func() (string, error) {
 		output, err := exec.CommandContext(t.Context(), harness.Binary, "config", "check", node.ConfigFile,
@@ -39,18 +34,18 @@ func TestConfigCheckAsRootActsAsTheNodesUser(t *testing.T) {
 		return string(output), err
 	}
 
-	must(os.Chown(cfg.Node.Data, nodeUser, nodeUser))
+	must.OK(t, os.Chown(cfg.Node.Data, nodeUser, nodeUser))
 	if output, err := check(); err != nil {
 		t.Errorf("a node of root in another user's directory: got %q, want ok", output)
 	}
 
 	dir := filepath.Dir(node.ConfigFile)
-	must(filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-		must(err)
+	must.OK(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+		must.OK(t, err)
 		return os.Lchown(path, nodeUser, nodeUser)
 	}))
 	for parent := filepath.Dir(dir); len(parent) > len(os.TempDir()); parent = filepath.Dir(parent) {
-		must(os.Chmod(parent, 0o711))
+		must.OK(t, os.Chmod(parent, 0o711))
 	}
 	if output, err := check(); err != nil {
 		t.Fatalf("a node of another user: got %q, want ok", output)
@@ -61,12 +56,12 @@ func TestConfigCheckAsRootActsAsTheNodesUser(t *testing.T) {
 		cfg.Listen.API.TLS.Key, cfg.Listen.Cluster.TLS.Cert, r.Layout.Regions[0].CAFile,
 		filepath.Join(cfg.Node.Data, "state.db"), filepath.Join(cfg.Node.Data, "audit"),
 	} {
-		must(os.Chown(path, 0, 0))
-		must(os.Chmod(path, 0o700))
+		must.OK(t, os.Chown(path, 0, 0))
+		must.OK(t, os.Chmod(path, 0o700))
 		output, err := check()
 		if err == nil || !strings.Contains(output, path) || !strings.Contains(output, "permission denied") {
 			t.Errorf("only root can read %s: got %q, want an error that says so", path, output)
 		}
-		must(os.Chown(path, nodeUser, nodeUser))
+		must.OK(t, os.Chown(path, nodeUser, nodeUser))
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/must"
 )
 
 // programOfTheDocs returns the guide's example of a program for --exec.
@@ -47,23 +48,17 @@ func TestProgramOfTheDocs(t *testing.T) {
 	program := filepath.Join(dir, "program")
 	rows := filepath.Join(dir, "rows")
 	journal := filepath.Join(dir, "journal")
-	must := func(t *testing.T, err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	must(t, os.WriteFile(program, programOfTheDocs(t), 0o700))
-	must(t, os.Mkdir(rows, 0o700))
+	must.OK(t, os.WriteFile(program, programOfTheDocs(t), 0o700))
+	must.OK(t, os.Mkdir(rows, 0o700))
 	wants := map[string]string{}
 	for i := range 5 {
 		var generated struct{ CiphertextBlob, Plaintext string }
 		_, err := from.Call(t.Context(), "GenerateDataKey", map[string]string{"KeyId": "alias/demo"}, &generated)
-		must(t, err)
+		must.OK(t, err)
 		id := fmt.Sprintf("row-%d", i)
 		wants[id] = generated.Plaintext
 		row := fmt.Appendf(nil, `{"id":"%s","ciphertext":"%s","owner":{"id":"row-3"}}`+"\n", id, generated.CiphertextBlob)
-		must(t, os.WriteFile(filepath.Join(rows, id+".json"), row, 0o600))
+		must.OK(t, os.WriteFile(filepath.Join(rows, id+".json"), row, 0o600))
 	}
 	run := func(subcommand string, args ...string) (string, error) {
 		args = append([]string{
@@ -85,7 +80,7 @@ func TestProgramOfTheDocs(t *testing.T) {
 		read := exec.Command(program, "read")
 		read.Env = append(os.Environ(), "ROWS="+rows)
 		out, err := read.Output()
-		must(t, errors.Join(err, os.WriteFile(lists[when], out, 0o600)))
+		must.OK(t, errors.Join(err, os.WriteFile(lists[when], out, 0o600)))
 	}
 	list("before")
 	if out, err := run("run", "--journal", journal); err == nil || !strings.Contains(out, "pass --writers-stopped") {
@@ -115,21 +110,21 @@ func TestProgramOfTheDocs(t *testing.T) {
 	})
 	t.Run("a row that was added later causes a warning", func(t *testing.T) {
 		listed, err := os.ReadFile(lists["before"])
-		must(t, err)
+		must.OK(t, err)
 		added := strings.Replace(strings.SplitAfter(string(listed), "\n")[0], "row-0", "added", 1)
-		must(t, os.WriteFile(filepath.Join(rows, "added.json"), []byte(added), 0o600))
+		must.OK(t, os.WriteFile(filepath.Join(rows, "added.json"), []byte(added), 0o600))
 		out, err := run("run", "--journal", journal, "--writers-stopped")
 		if err != nil || !strings.Contains(out, "is still needed by 1 row.") {
 			t.Errorf("a run after a row was added: %v: %s; want a warning about that row", err, out)
 		}
-		must(t, os.Remove(filepath.Join(rows, "added.json")))
+		must.OK(t, os.Remove(filepath.Join(rows, "added.json")))
 	})
 	t.Run("the destination decrypts every row", func(t *testing.T) {
 		for id, want := range wants {
 			text, err := os.ReadFile(filepath.Join(rows, id+".json"))
-			must(t, err)
+			must.OK(t, err)
 			var row struct{ ID, Ciphertext, Status string }
-			must(t, json.Unmarshal(text, &row))
+			must.OK(t, json.Unmarshal(text, &row))
 			var decrypted struct{ Plaintext string }
 			_, err = to.Call(t.Context(), "Decrypt", map[string]string{"CiphertextBlob": row.Ciphertext}, &decrypted)
 			if err != nil || decrypted.Plaintext != want {
@@ -142,7 +137,7 @@ func TestProgramOfTheDocs(t *testing.T) {
 	})
 	t.Run("a row with a duplicate id fails", func(t *testing.T) {
 		duplicate := fmt.Appendf(nil, `{"id":"row-3","ciphertext":"%s"}`+"\n", wants["row-3"])
-		must(t, os.WriteFile(filepath.Join(rows, "twice.json"), duplicate, 0o600))
+		must.OK(t, os.WriteFile(filepath.Join(rows, "twice.json"), duplicate, 0o600))
 		out, err := run("run", "--writers-stopped", "--journal", journal+"3", "--compare-ids", "5")
 		if err == nil || !strings.Contains(out, "row-3 DuplicateID: ") || strings.Contains(out, "not checked against") {
 			t.Errorf("a duplicate id: %v: %s; want row-3 to fail, and no warning about unchecked ids", err, out)
@@ -151,12 +146,12 @@ func TestProgramOfTheDocs(t *testing.T) {
 		if err == nil || !strings.Contains(out, "4 ids were not checked against each other for duplicates") {
 			t.Errorf("more ids than --compare-ids: %v: %s; want a failure, and a warning about 4 unchecked ids", err, out)
 		}
-		must(t, os.Remove(filepath.Join(rows, "twice.json")))
+		must.OK(t, os.Remove(filepath.Join(rows, "twice.json")))
 	})
 	t.Run("the program ignores an incomplete line", func(t *testing.T) {
 		// A killed migration may have sent only part of its last line.
 		before, err := os.ReadFile(filepath.Join(rows, "row-1.json"))
-		must(t, err)
+		must.OK(t, err)
 		cut := exec.Command(program, "write")
 		cut.Env = append(os.Environ(), "ROWS="+rows)
 		cut.Stdin = strings.NewReader(`{"id":"row-0","status":"cut"}` + "\n" + `{"id":"row-1","status":"cut"`)
@@ -168,7 +163,7 @@ func TestProgramOfTheDocs(t *testing.T) {
 		}
 	})
 	t.Run("a failing program fails the run", func(t *testing.T) {
-		must(t, os.Rename(rows, rows+".away"))
+		must.OK(t, os.Rename(rows, rows+".away"))
 		if out, err := run("run", "--writers-stopped", "--journal", journal+"2"); err == nil || !strings.Contains(out, "exit status 1") {
 			t.Errorf("a program that fails: %v: %s; want a failure that names the program's exit status", err, out)
 		}

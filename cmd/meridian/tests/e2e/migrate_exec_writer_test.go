@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/must"
 )
 
 // busyProgram wraps the example program of docs/guides/migrate-tables.md, and simulates an application that writes
@@ -47,14 +48,8 @@ func TestProgramOfTheDocsLosesNoConcurrentWrite(t *testing.T) {
 	regions := d.ready().Regions
 	const source, destination = 0, 1
 	dir := t.TempDir()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	must(os.WriteFile(filepath.Join(dir, "program"), programOfTheDocs(t), 0o700))
-	must(os.WriteFile(filepath.Join(dir, "busy"), []byte(busyProgram), 0o700))
+	must.OK(t, os.WriteFile(filepath.Join(dir, "program"), programOfTheDocs(t), 0o700))
+	must.OK(t, os.WriteFile(filepath.Join(dir, "busy"), []byte(busyProgram), 0o700))
 
 	type row struct {
 		ID         int             `json:"id"`
@@ -67,7 +62,7 @@ func TestProgramOfTheDocsLosesNoConcurrentWrite(t *testing.T) {
 		var key struct{ CiphertextBlob, Plaintext string }
 		params := map[string]string{"KeyId": "alias/demo", "EncryptionContext": context}
 		_, err := d.client(regions[region]).Call(t.Context(), "GenerateDataKey", params, &key)
-		must(err)
+		must.OK(t, err)
 		plaintexts[key.CiphertextBlob] = key.Plaintext
 		// The revision is too large for a float64, so a program that parses it as one would change it.
 		return row{id, key.CiphertextBlob, json.RawMessage(context), 1<<60 + 1}
@@ -75,9 +70,9 @@ func TestProgramOfTheDocsLosesNoConcurrentWrite(t *testing.T) {
 	latest := map[int]row{}
 	save := func(subdir string, r row) {
 		text, err := json.Marshal(r)
-		must(err)
-		must(os.MkdirAll(filepath.Join(dir, subdir), 0o700))
-		must(os.WriteFile(filepath.Join(dir, subdir, fmt.Sprintf("%d.json", r.ID)), text, 0o600))
+		must.OK(t, err)
+		must.OK(t, os.MkdirAll(filepath.Join(dir, subdir), 0o700))
+		must.OK(t, os.WriteFile(filepath.Join(dir, subdir, fmt.Sprintf("%d.json", r.ID)), text, 0o600))
 		latest[r.ID] = r
 	}
 	// The encryption context has a field "id", which the program must not confuse with the row's own id.
@@ -117,7 +112,7 @@ func TestProgramOfTheDocsLosesNoConcurrentWrite(t *testing.T) {
 			continue
 		}
 		var got row
-		must(errors.Join(err, json.Unmarshal(text, &got)))
+		must.OK(t, errors.Join(err, json.Unmarshal(text, &got)))
 		var decrypted struct{ Plaintext string }
 		params := map[string]string{"CiphertextBlob": got.Ciphertext, "EncryptionContext": string(got.Context)}
 		_, err = d.client(regions[destination]).Call(t.Context(), "Decrypt", params, &decrypted)

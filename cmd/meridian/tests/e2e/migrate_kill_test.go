@@ -18,6 +18,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/must"
 )
 
 // The migration client is killed repeatedly, and so is one node of each region. The output must still have each row
@@ -27,12 +28,6 @@ func TestKilledMigrationMovesEveryRowOnce(t *testing.T) {
 	d := startDev(t, "--regions", "2", "--nodes", "3")
 	ready := d.ready()
 	from, to := d.client(ready.Regions[0]), d.client(ready.Regions[1])
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	dir := t.TempDir()
 	output := filepath.Join(dir, "moved.jsonl")
 	var text bytes.Buffer
@@ -42,13 +37,13 @@ func TestKilledMigrationMovesEveryRowOnce(t *testing.T) {
 		context := fmt.Sprintf(`{"row":"%d"}`, i)
 		params := map[string]string{"KeyId": "alias/demo", "EncryptionContext": context}
 		_, err := from.Call(t.Context(), "GenerateDataKey", params, &generated)
-		must(err)
+		must.OK(t, err)
 		wants[i] = generated.Plaintext
 		fmt.Fprintf(&text, `{"id":%d,"ciphertext":"%s","context":%s}`+"\n", i, generated.CiphertextBlob, context)
 	}
 	var created struct{ KeyMetadata struct{ KeyId string } }
 	_, err := to.Call(t.Context(), "CreateKey", map[string]string{"KeySpec": "RSA_2048", "KeyUsage": "ENCRYPT/DECRYPT"}, &created)
-	must(err)
+	must.OK(t, err)
 
 	random := rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), 0))
 	victims := []cli.ReadyNode{ready.Regions[0].Nodes[random.IntN(3)], ready.Regions[1].Nodes[random.IntN(3)]}
@@ -61,21 +56,21 @@ func TestKilledMigrationMovesEveryRowOnce(t *testing.T) {
 		c.Stdout = &printed
 		c.Stderr = &printed
 		rows, err := c.StdinPipe()
-		must(err)
-		must(c.Start())
+		must.OK(t, err)
+		must.OK(t, c.Start())
 		if start < kills {
 			// The input stays open, so that the client cannot finish before it is killed.
 			given := text.Bytes()[:random.IntN(text.Len())]
 			// Ignore the error of this write, which only means that the client was killed.
 			go func() { _, _ = rows.Write(given) }()
 			time.Sleep(time.Duration(50+random.IntN(400)) * time.Millisecond)
-			must(c.Process.Kill())
+			must.OK(t, c.Process.Kill())
 			if start < len(victims) {
-				must(syscall.Kill(victims[start].PID, syscall.SIGKILL))
+				must.OK(t, syscall.Kill(victims[start].PID, syscall.SIGKILL))
 			}
 		} else {
 			_, err := rows.Write(text.Bytes())
-			must(errors.Join(err, rows.Close()))
+			must.OK(t, errors.Join(err, rows.Close()))
 		}
 		if err = c.Wait(); err == nil {
 			break
@@ -87,7 +82,7 @@ func TestKilledMigrationMovesEveryRowOnce(t *testing.T) {
 		}
 	}
 	file, err := os.Open(output)
-	must(err)
+	must.OK(t, err)
 	defer file.Close()
 	lines := bufio.NewScanner(file)
 	lines.Buffer(nil, 1<<20)
@@ -99,19 +94,19 @@ func TestKilledMigrationMovesEveryRowOnce(t *testing.T) {
 			Context    json.RawMessage
 			Status     string
 		}
-		must(json.Unmarshal(lines.Bytes(), &row))
+		must.OK(t, json.Unmarshal(lines.Bytes(), &row))
 		if i >= rows || row.ID != i || row.Status != "moved" {
 			t.Fatalf("row %d of %d is %s, want that id and the status moved", i, rows, lines.Text())
 		}
 		var decrypted struct{ Plaintext string }
 		params := map[string]string{"CiphertextBlob": row.Ciphertext, "EncryptionContext": string(row.Context)}
 		_, err := to.Call(t.Context(), "Decrypt", params, &decrypted)
-		must(err)
+		must.OK(t, err)
 		if decrypted.Plaintext != wants[i] {
 			t.Errorf("row %d decrypts to the wrong data key", i)
 		}
 	}
-	must(lines.Err())
+	must.OK(t, lines.Err())
 	if i != rows {
 		t.Errorf("%d rows, want %d", i, rows)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"meridian/cmd/meridian/internal/loadgen"
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/must"
 )
 
 // writeVaultRows has Vault encrypt secrets of 32 bytes under a key. It writes the ciphertexts to a JSON Lines file, and
@@ -23,7 +24,7 @@ import (
 func writeVaultRows(b *testing.B, v *vaultServer, key string, rows int) string {
 	b.Helper()
 	file, err := os.Create(filepath.Join(b.TempDir(), "rows.jsonl"))
-	must(b, err)
+	must.OK(b, err)
 	defer file.Close()
 	w := bufio.NewWriter(file)
 	for first := 0; first < rows; first += 1000 {
@@ -39,7 +40,7 @@ func writeVaultRows(b *testing.B, v *vaultServer, key string, rows int) string {
 			fmt.Fprintf(w, "{\"id\":\"%d\",\"ciphertext\":%q,\"context\":%q}\n", first+i, ciphertext, context)
 		}
 	}
-	must(b, w.Flush())
+	must.OK(b, w.Flush())
 	return file.Name()
 }
 
@@ -54,7 +55,7 @@ func BenchmarkMoveIn(b *testing.B) {
 	region := d.ready().Regions[0]
 	cpu := func(pid int) time.Duration {
 		used, err := loadgen.ProcessCPUTime(pid)
-		must(b, err)
+		must.OK(b, err)
 		return used
 	}
 	for _, tc := range []struct {

@@ -22,14 +22,8 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/sockettest"
+	"meridian/store/storetest/must"
 )
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // vaultServer is a Vault server in dev mode, with a transit secrets engine. It runs the "vault" binary from PATH.
 type vaultServer struct {
@@ -43,8 +37,8 @@ const vaultRootToken = "root"
 func startVault(t testing.TB) *vaultServer {
 	t.Helper()
 	free, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	must(t, free.Close())
+	must.OK(t, err)
+	must.OK(t, free.Close())
 	c := exec.CommandContext(t.Context(), "vault", "server", "-dev", "-dev-no-store-token",
 		"-dev-root-token-id="+vaultRootToken, "-dev-listen-address="+free.Addr().String())
 	// Ignore the user's Vault settings, and turn off Vault's check for updates.
@@ -52,7 +46,7 @@ func startVault(t testing.TB) *vaultServer {
 	var log lockedBuffer
 	c.Stdout = &log
 	c.Stderr = &log
-	must(t, c.Start())
+	must.OK(t, c.Start())
 	t.Cleanup(func() { _ = c.Wait() }) // the end of the test kills Vault
 	v := &vaultServer{t: t, address: "http://" + free.Addr().String(), pid: c.Process.Pid}
 	if !clitest.Eventually(func() bool { return v.try("sys/mounts/transit", `{"type":"transit"}`, nil) == nil }) {
@@ -64,7 +58,7 @@ func startVault(t testing.TB) *vaultServer {
 // try posts JSON as root, and decodes the response into result unless that is nil.
 func (v *vaultServer) try(path, body string, result any) error {
 	request, err := http.NewRequest(http.MethodPost, v.address+"/v1/"+path, bytes.NewBufferString(body))
-	must(v.t, err)
+	must.OK(v.t, err)
 	request.Header.Set("X-Vault-Token", vaultRootToken)
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
@@ -83,7 +77,7 @@ func (v *vaultServer) try(path, body string, result any) error {
 
 func (v *vaultServer) post(path, body string) {
 	v.t.Helper()
-	must(v.t, v.try(path, body, nil))
+	must.OK(v.t, v.try(path, body, nil))
 }
 
 // vaultItem is one item of a batch request to Vault's transit engine. encoding/json writes its byte slices in Base64.
@@ -96,13 +90,13 @@ type vaultItem struct {
 func (v *vaultServer) encrypt(key string, items []vaultItem) (ciphertexts []string) {
 	v.t.Helper()
 	body, err := json.Marshal(map[string][]vaultItem{"batch_input": items})
-	must(v.t, err)
+	must.OK(v.t, err)
 	var response struct {
 		Data struct {
 			Results []struct{ Ciphertext string } `json:"batch_results"`
 		}
 	}
-	must(v.t, v.try("transit/encrypt/"+key, string(body), &response))
+	must.OK(v.t, v.try("transit/encrypt/"+key, string(body), &response))
 	for _, result := range response.Data.Results {
 		ciphertexts = append(ciphertexts, result.Ciphertext)
 	}
@@ -120,7 +114,7 @@ func (v *vaultServer) logIn() (revoke func()) {
 			Token string `json:"client_token"`
 		}
 	}
-	must(v.t, v.try("auth/token/create", `{"policies":["move"]}`, &created))
+	must.OK(v.t, v.try("auth/token/create", `{"policies":["move"]}`, &created))
 	// BAO_ variables take precedence over any VAULT_ variables that the user has set.
 	v.t.Setenv("BAO_ADDR", v.address)
 	v.t.Setenv("BAO_TOKEN", created.Auth.Token)
@@ -138,9 +132,9 @@ type awsProxy struct {
 func startAWSProxy(t testing.TB, region cli.ReadyRegion) *awsProxy {
 	t.Helper()
 	target, err := url.Parse(region.Endpoints[0])
-	must(t, err)
+	must.OK(t, err)
 	ca, err := os.ReadFile(region.CAFile)
-	must(t, err)
+	must.OK(t, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca)
 	forward := httputil.NewSingleHostReverseProxy(target)

@@ -18,6 +18,7 @@ import (
 	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/must"
 )
 
 // secretOf returns the plaintext of a row.
@@ -58,12 +59,12 @@ func (m *moveIn) batch(region string, rows []batchRow, args ...string) []batchRo
 	m.t.Helper()
 	var input bytes.Buffer
 	for _, row := range rows {
-		must(m.t, json.NewEncoder(&input).Encode(row))
+		must.OK(m.t, json.NewEncoder(&input).Encode(row))
 	}
 	output := json.NewDecoder(bytes.NewReader(m.cli(region, input.Bytes(), append(args, "--batch")...)))
 	results := make([]batchRow, len(rows))
 	for i := range results {
-		must(m.t, output.Decode(&results[i]))
+		must.OK(m.t, output.Decode(&results[i]))
 	}
 	return results
 }
@@ -120,7 +121,7 @@ func (m *moveIn) startSlowRun() *exec.Cmd {
 	}
 	before := done()
 	run := m.command("run", "j", "--allow-plaintext", "--rate", strconv.Itoa(*tableRows/20))
-	must(m.t, run.Start())
+	must.OK(m.t, run.Start())
 	m.await("a checkpoint", func() bool { return done() > before })
 	return run
 }
@@ -135,7 +136,7 @@ func (m *moveIn) survive(expire, renew func()) {
 	m.finish(m.command("plan", "", "--allow-plaintext"), clierr.ExitOK)
 	for range 2 {
 		run := m.startSlowRun()
-		must(m.t, run.Process.Kill())
+		must.OK(m.t, run.Process.Kill())
 		m.finish(run, killed)
 	}
 	run := m.startSlowRun()

@@ -18,6 +18,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/must"
 )
 
 // Each command waits for input on a terminal, with echo off only if it asks for a secret. After half a line and a
@@ -73,26 +74,20 @@ func TestOneCtrlCEndsEveryPrompt(t *testing.T) {
 
 // startOnTerminal starts a command on a new pseudo-terminal, and returns the user's end of that terminal.
 func startOnTerminal(t *testing.T, c *exec.Cmd) *os.File {
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	terminal, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
-	check(err)
-	t.Cleanup(func() { check(terminal.Close()) })
-	check(unix.IoctlSetPointerInt(int(terminal.Fd()), unix.TIOCSPTLCK, 0))
+	must.OK(t, err)
+	t.Cleanup(func() { must.OK(t, terminal.Close()) })
+	must.OK(t, unix.IoctlSetPointerInt(int(terminal.Fd()), unix.TIOCSPTLCK, 0))
 	number, err := unix.IoctlGetUint32(int(terminal.Fd()), unix.TIOCGPTN)
-	check(err)
+	must.OK(t, err)
 	tty, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
-	check(err)
+	must.OK(t, err)
 	defer tty.Close()
 	c.Stdin = tty
 	c.Stdout = tty
 	c.Stderr = tty
 	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	check(c.Start())
+	must.OK(t, c.Start())
 	return terminal
 }
 

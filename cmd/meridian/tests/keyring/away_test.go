@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"meridian/store/storetest/must"
 )
 
 // A KMS key is destroyed, but old copies of the region's files still hold its wrapped material. Each node has a key of
@@ -75,7 +77,7 @@ func startErasureUnderLoad(t *testing.T) (*erasure, *region) {
 	e.addHolder("early", "root")
 	e.waitForNodeKeys()
 	offline := filepath.Join(t.TempDir(), "root.key")
-	must(t, os.Rename(e.keyFiles["root"], offline))
+	must.OK(t, os.Rename(e.keyFiles["root"], offline))
 	e.keyFiles["root"] = offline
 	return e, &region{Hosts: e.hosts, connection: e.connection(), load: startLoad(t, e.region.Nodes)}
 }

@@ -14,6 +14,7 @@ import (
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/must"
 )
 
 // A node is killed at each step of writing a scheduled backup. Meanwhile a keyring rotation is paused, at either its
@@ -76,7 +77,7 @@ func (r *region) killAtCall(n *node, call, path string) {
 		"-P", path, "-e", "trace="+call, "-e", "inject="+call+":signal=KILL")
 	var output bytes.Buffer
 	strace.Stderr = &output
-	must(r.T, strace.Start())
+	must.OK(r.T, strace.Start())
 	isDead := clitest.Eventually(func() bool {
 		status, _ := harness.TryGet(n.OpsURL() + "/readyz")
 		return status == 0
@@ -87,5 +88,5 @@ func (r *region) killAtCall(n *node, call, path string) {
 		r.T.Fatalf("strace has not killed %s, and has ended with %v: %s", n.ID, ending, &output)
 	}
 	_, err := os.Stat(path)
-	must(r.T, err)
+	must.OK(r.T, err)
 }

@@ -14,6 +14,7 @@ import (
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/must"
 )
 
 // interrupt runs a subcommand against a follower, and kills a node when the command sends the given API action. It
@@ -41,7 +42,7 @@ func (r *region) interrupt(role, action string, args ...string) (victim *node) {
 		target = others[0]
 	}
 	dir := r.T.TempDir()
-	must(r.T, os.WriteFile(filepath.Join(dir, "ca.crt"), route.CA, 0o600))
+	must.OK(r.T, os.WriteFile(filepath.Join(dir, "ca.crt"), route.CA, 0o600))
 	connection := []string{
 		"--endpoint", route.Endpoints[slices.Index(r.Region.Nodes, target)],
 		"--ca", filepath.Join(dir, "ca.crt"),
@@ -54,7 +55,7 @@ func (r *region) interrupt(role, action string, args ...string) (victim *node) {
 	case !killed.Load():
 		r.T.Fatalf("the command has ended without calling %s: %v", action, err)
 	case role == leader:
-		must(r.T, err)
+		must.OK(r.T, err)
 	case err == nil:
 		r.T.Fatalf("%q succeeds without a response", args)
 	default:
@@ -143,7 +144,7 @@ func (r *region) encryptWithNewKey() ciphertext {
 	r.T.Helper()
 	c := r.at(r.running()[0])
 	made, err := encrypt(r.T.Context(), c, harness.CreateKey(r.T, c))
-	must(r.T, err)
+	must.OK(r.T, err)
 	return made
 }
 
@@ -164,7 +165,7 @@ func (r *region) joinAcrossKill(role string) *node {
 	p.WaitHeld()
 	r.kill(victim)
 	p.Repair()
-	must(r.T, <-joined)
+	must.OK(r.T, <-joined)
 	if nodeKeyID(r.keyring(), joiner) == "" {
 		r.T.Fatal("the kill came before the region had admitted the host")
 	}

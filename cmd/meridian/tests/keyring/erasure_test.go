@@ -16,6 +16,7 @@ import (
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/store/seal"
+	"meridian/store/storetest/must"
 )
 
 // erasure is a test region in which one KMS key has been destroyed. Like an attacker, the fixture keeps a copy of all
@@ -56,7 +57,7 @@ func TestErasure(t *testing.T) {
 		everyHolder = append(everyHolder, "node/"+n.ID)
 	}
 	e.wantOpenedBy("before the rotation", true, everyHolder...)
-	must(t, checkEveryPlace(e.copies.recover(e.hostKeys(e.region.Nodes[0])[0], e.destroyed)))
+	must.OK(t, checkEveryPlace(e.copies.recover(e.hostKeys(e.region.Nodes[0])[0], e.destroyed)))
 
 	// Rotating the keyring replaces the nodes' own keys, but not the root key or the recovery key named "early". So
 	// only those two can still recover the destroyed material from the old files.
@@ -74,7 +75,7 @@ func TestErasure(t *testing.T) {
 	e.wantOpenedBy("without the first recovery key", false, "former early", "former root")
 
 	// The nodes restart without the root key, and the other KMS keys still work.
-	must(t, os.Remove(rootKey))
+	must.OK(t, os.Remove(rootKey))
 	e.Kill(e.region.Nodes...)
 	e.Start(e.region.Nodes...)
 	e.WaitReady(e.region.Nodes...)
@@ -93,7 +94,7 @@ func (e *erasure) waitForNodeKeys() {
 // checkOtherKeys checks that the two KMS keys that were not destroyed still decrypt. One of them is soft-deleted, so it
 // is undeleted first.
 func (e *erasure) checkOtherKeys(t *testing.T) {
-	must(t, e.live.decrypt(t.Context(), e.client))
+	must.OK(t, e.live.decrypt(t.Context(), e.client))
 	harness.MustMeridian[struct{}](t, e.client, protocol.ActionUndeleteKey, params{"KeyId": e.deletedID})
 	harness.Must[struct{}](t, e.client, protocol.ActionEnableKey, params{"KeyId": e.deletedID})
 	if err := e.deleted.decrypt(t.Context(), e.client); err != nil {
@@ -186,7 +187,7 @@ func (e *erasure) hostKeys(n *node) (keys []seal.Provider) {
 		return []seal.Provider{e.hosts.Providers[n].CurrentKey()}
 	}
 	paths, err := filepath.Glob(loadConfig(e.T, n).Seal.NewNodeKey().Path() + "*")
-	must(e.T, err)
+	must.OK(e.T, err)
 	for _, path := range paths {
 		keys = append(keys, openKey(e.T, path))
 	}
@@ -195,8 +196,8 @@ func (e *erasure) hostKeys(n *node) (keys []seal.Provider) {
 
 func openKey(t testing.TB, path string) seal.Provider {
 	key, err := seal.OpenFile(path)
-	must(t, err)
-	t.Cleanup(func() { must(t, key.Close()) })
+	must.OK(t, err)
+	t.Cleanup(func() { must.OK(t, key.Close()) })
 	return key
 }
 
@@ -207,7 +208,7 @@ func openKey(t testing.TB, path string) seal.Provider {
 func (e *erasure) openedBy(stage string) (found, named []string, needsRotation bool) {
 	e.T.Helper()
 	keyring, keyStatus, err := harness.DescribeKeyring(e.T.Context(), e.client, e.destroyedID)
-	must(e.T, err)
+	must.OK(e.T, err)
 	if keyStatus.Erasure == nil {
 		e.T.Fatalf("%s, the destroyed key is reported as %s without an erasure report; want one", stage, keyStatus.Stage)
 	}

@@ -27,6 +27,7 @@ import (
 	"meridian/store"
 	"meridian/store/seal"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // An attacker with a stolen node certificate poses as the leader, and commits a forged keyring. The forgery either has
@@ -160,17 +161,17 @@ func (r *region) rejectForgedBackups(saved string, spare *node, restoreFlags []s
 	r.checkBackups(r.recoveryKey, saved)
 	f := r.newForger(saved)
 	genuine, err := os.ReadFile(saved)
-	must(r.T, err)
+	must.OK(r.T, err)
 
 	keyring := f.newKeyring()
 	command, err := keyring.Next()
-	must(r.T, err)
+	must.OK(r.T, err)
 	region := f.manifest.KeyringRegion().WithKeyring(command)
 	whole := *f.manifest
 	whole.Keyring = region.Keyring
 	whole.Keyrings = region.Keyrings
 	whole.Canary = region.Canary
-	must(r.T, whole.SetSettings(keyring, join.Settings{}))
+	must.OK(r.T, whole.SetSettings(keyring, join.Settings{}))
 	wholeFile := rewriteBackup(r.T, genuine, &whole, keyring)
 	checked, err := backup.Check(r.T.Context(), bytes.NewReader(wholeFile), f.key, nil)
 	if err != nil {
@@ -186,7 +187,7 @@ func (r *region) rejectForgedBackups(saved string, spare *node, restoreFlags []s
 		"trailer": rewriteBackup(r.T, genuine, f.manifest, keyring),
 	} {
 		path := filepath.Join(r.T.TempDir(), "forged.backup")
-		must(r.T, os.WriteFile(path, file, 0o600))
+		must.OK(r.T, os.WriteFile(path, file, 0o600))
 		for _, args := range [][]string{{"backup", "check"}, append([]string{"backup", "restore"}, restoreFlags...)} {
 			_, err := r.Run(spare, append(args, path, "--root-key", r.recoveryKey)...)
 			if err == nil || !strings.Contains(err.Error(), "was modified after the region wrote it") {
@@ -210,13 +211,13 @@ func rewriteBackup(t testing.TB, genuine []byte, m *backup.Manifest, keyring *ke
 	start := len(magic) + 4 + int(binary.BigEndian.Uint32(genuine[len(magic):])) + sha256.Size
 	records := genuine[start : len(genuine)-crypto.FingerprintBytes-sha256.Size]
 	manifest, err := json.Marshal(m)
-	must(t, err)
+	must.OK(t, err)
 	header := binary.BigEndian.AppendUint32([]byte(magic), uint32(len(manifest)))
 	file := append(withSum(append(header, manifest...)), records...)
 	sum := sha256.Sum256(file)
 	trailer := crypto.Binding{Region: m.Region, Purpose: crypto.PurposeBackup, Name: "trailer"}
 	fingerprint, err := keyring.Fingerprint(trailer, sum[:])
-	must(t, err)
+	must.OK(t, err)
 	return withSum(append(file, fingerprint...))
 }
 
@@ -241,10 +242,10 @@ type forger struct {
 func (r *region) newForger(saved string) *forger {
 	f := &forger{t: r.T, key: openKey(r.T, generateKey(r.T)), manifest: readManifest(r.T, saved)}
 	own, err := seal.HolderOf(f.key)
-	must(r.T, err)
+	must.OK(r.T, err)
 	f.holders = []*storepb.KeyHolder{{KeyId: own.KeyID, PublicKey: own.PublicKey, AuthKey: own.AuthKey}}
 	genuine, err := f.manifest.OpenKeyring(r.T.Context(), openKey(r.T, r.recoveryKey))
-	must(r.T, err)
+	must.OK(r.T, err)
 	defer genuine.Close()
 	for _, h := range genuine.Content.Holders {
 		f.holders = append(f.holders, &storepb.KeyHolder{KeyId: h.KeyId, PublicKey: h.PublicKey, AuthKey: own.AuthKey})
@@ -257,15 +258,15 @@ func (r *region) newForger(saved string) *forger {
 func (f *forger) newKeyring() *keys.Keyring {
 	region := f.manifest.KeyringRegion()
 	wrapped, canary, err := keys.Generate(f.t.Context(), f.key, region.Region, region.ClusterID)
-	must(f.t, err)
+	must.OK(f.t, err)
 	region.Keyring = store.EncryptedKeyring{}
 	region.Keyrings = []store.WrappedKeyring{store.WrappedKeyring(wrapped)}
 	region.Canary = canary
 	k, err := keys.Open(f.t.Context(), region, f.key)
-	must(f.t, err)
+	must.OK(f.t, err)
 	f.t.Cleanup(func() { k.Close() })
 	for range f.manifest.Keyring.Epoch {
-		must(f.t, k.AddKEK(nil))
+		must.OK(f.t, k.AddKEK(nil))
 	}
 	k.Generation = f.manifest.Keyring.Generation
 	k.Content.Holders = f.holders
@@ -276,7 +277,7 @@ func (f *forger) newKeyring() *keys.Keyring {
 // of the keyring in the backup.
 func (f *forger) forge(kind string) *storepb.SetKeyring {
 	c, err := f.newKeyring().Next()
-	must(f.t, err)
+	must.OK(f.t, err)
 	if kind == ownHolder {
 		c.Keyring.Epoch = f.manifest.Keyring.Epoch
 		c.Keyring.Ciphertext = f.manifest.Keyring.Ciphertext
@@ -315,6 +316,6 @@ func (r *region) saveBackup() string {
 
 func readManifest(t testing.TB, path string) *backup.Manifest {
 	m, err := backup.ReadManifest(path)
-	must(t, err)
+	must.OK(t, err)
 	return m
 }

@@ -18,6 +18,7 @@ import (
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/must"
 )
 
 type ciphertext struct{ blob, plaintext []byte }
@@ -132,13 +133,13 @@ func startLoad(t *testing.T, nodes []*node) *load {
 	}
 	for _, n := range nodes {
 		c, err := plainClient(n, devregion.AccessKeyID, devregion.AccessKeySecret)
-		must(t, err)
+		must.OK(t, err)
 		t.Cleanup(c.Close)
 		l.callers[n] = &caller{Client: c, node: n}
 	}
 	t.Cleanup(l.stop)
 	for i, o := range operations {
-		must(t, o.run(l, ctx, l.callers[nodes[0]]))
+		must.OK(t, o.run(l, ctx, l.callers[nodes[0]]))
 		for _, c := range l.callers {
 			workers.Go(func() { l.repeat(ctx, i, c) })
 		}
@@ -279,7 +280,7 @@ func (l *load) verify(t testing.TB, nodes []*node) {
 	var clients []*client.Client
 	for _, n := range nodes {
 		c, err := plainClient(n, devregion.AccessKeyID, devregion.AccessKeySecret)
-		must(t, err)
+		must.OK(t, err)
 		defer c.Close()
 		clients = append(clients, c)
 	}

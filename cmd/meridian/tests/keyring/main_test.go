@@ -40,10 +40,3 @@ func TestMain(m *testing.M) {
 	harness.Binary = *prebuilt
 	os.Exit(harness.Main(m))
 }
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

@@ -20,6 +20,7 @@ import (
 	"meridian/store"
 	"meridian/store/seal"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 const day = 24 * time.Hour
@@ -37,7 +38,7 @@ type past struct {
 
 func loadConfig(t testing.TB, n *node) *config.Config {
 	loaded, err := config.Load(config.Options{File: n.ConfigFile})
-	must(t, err)
+	must.OK(t, err)
 	return &loaded.Config
 }
 
@@ -45,7 +46,7 @@ func startInThePast(t *testing.T, region *devregion.Region, behind time.Duration
 	p := &past{t: t, region: region, nodes: make([]*clusternode.Node, len(region.Nodes))}
 	p.behind.Store(int64(behind))
 	p.stop = sync.OnceFunc(func() {
-		must(t, p.onEachNode(func(i int) error {
+		must.OK(t, p.onEachNode(func(i int) error {
 			if p.nodes[i] == nil {
 				return nil
 			}
@@ -68,7 +69,7 @@ func startInThePast(t *testing.T, region *devregion.Region, behind time.Duration
 		c.Timing.SnapshotThreshold = 1
 		configs = append(configs, c)
 	}
-	must(t, p.onEachNode(func(i int) (err error) {
+	must.OK(t, p.onEachNode(func(i int) (err error) {
 		p.nodes[i], err = clusternode.Open(t.Context(), configs[i])
 		return err
 	}))
@@ -92,7 +93,7 @@ func (p *past) onEachNode(f func(i int) error) error {
 // deletion in that many days.
 func (p *past) createKey(days uint32) (crypto.KeyID, ciphertext) {
 	n := p.nodes[0]
-	propose := func(c *storepb.Command) { must(p.t, clustertest.ResultError(n.Propose(p.t.Context(), c))) }
+	propose := func(c *storepb.Command) { must.OK(p.t, clustertest.ResultError(n.Propose(p.t.Context(), c))) }
 	create, made := newKey(p.t, p.region.ID, n.Wrap)
 	id := create.GetCreateKey().KeyId
 	propose(create)
@@ -116,7 +117,7 @@ func newKey(
 	material := crypto.NewMaterial(header.Algorithm)
 	binding := crypto.MaterialBinding(header.Region, header.KeyID, header.VersionID, header.Algorithm)
 	wrapped, err := wrap(binding, material)
-	must(t, err)
+	must.OK(t, err)
 	create := &storepb.CreateKey{
 		KeyId:     header.KeyID[:],
 		VersionId: header.VersionID[:],
@@ -126,10 +127,10 @@ func newKey(
 	}
 
 	cipher, err := crypto.NewCipher(header.Algorithm, material)
-	must(t, err)
+	must.OK(t, err)
 	made := ciphertext{plaintext: []byte("a plaintext of " + header.KeyID.String())}
 	made.blob, err = crypto.SealBlob(nil, cipher, header, crypto.Context{}, made.plaintext)
-	must(t, err)
+	must.OK(t, err)
 	return &storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: create}}, made
 }
 

@@ -16,6 +16,7 @@ import (
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/must"
 )
 
 // The keyring is stored wrapped under a separate key for each node. Concurrent changes to that set of node keys must
@@ -102,11 +103,11 @@ func (r *region) joinDuringRemoval(role, token string, leaver *node) (joiner *no
 	}
 	r.kill(victim)
 	removal.Wait()
-	must(r.T, errRemove)
+	must.OK(r.T, errRemove)
 	p.WaitHeld()
 	p.Repair()
 	join.Wait()
-	must(r.T, errJoin)
+	must.OK(r.T, errJoin)
 	r.restartKilled(victim)
 
 	victim, _ = r.pick(role)

@@ -22,6 +22,7 @@ import (
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
 	"meridian/store/seal"
+	"meridian/store/storetest/must"
 )
 
 type (
@@ -80,7 +81,7 @@ func plainClient(n *node, accessKeyID, secret string) (*client.Client, error) {
 
 func (r *region) at(n *node) *client.Client {
 	c, err := plainClient(n, devregion.AccessKeyID, devregion.AccessKeySecret)
-	must(r.T, err)
+	must.OK(r.T, err)
 	r.T.Cleanup(c.Close)
 	return c
 }
@@ -252,7 +253,7 @@ func isWaitingFor(k protocol.Keyring, step protocol.RotationStep, n *node) bool 
 // generateKey returns the path of a new key file.
 func generateKey(t testing.TB) string {
 	path := filepath.Join(t.TempDir(), "holder.key")
-	must(t, seal.GenerateFile(path))
+	must.OK(t, seal.GenerateFile(path))
 	return path
 }
 
@@ -266,14 +267,14 @@ func removeHolderArgs(name, keptKey string) []string {
 // logSince returns a function that reports whether a node has logged a text since the call of logSince.
 func logSince(t testing.TB, n *node) (contains func(text string) bool) {
 	f, err := os.Open(n.LogFile)
-	must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { f.Close() })
 	_, err = f.Seek(0, io.SeekEnd)
-	must(t, err)
+	must.OK(t, err)
 	var logged bytes.Buffer
 	return func(text string) bool {
 		_, err := logged.ReadFrom(f)
-		must(t, err)
+		must.OK(t, err)
 		return bytes.Contains(logged.Bytes(), []byte(text))
 	}
 }
@@ -293,7 +294,7 @@ func (r *region) createKeys(count int) {
 		})
 	}
 	wg.Wait()
-	must(r.T, errors.Join(errs...))
+	must.OK(r.T, errors.Join(errs...))
 }
 
 // restartAll kills all nodes and starts them again. A node keeps retired KEKs and unwrapped keys in memory for a while,
@@ -336,6 +337,6 @@ func (r *region) status(n *node) protocol.NodeStatus {
 	r.T.Helper()
 	var response struct{ Status protocol.NodeStatus }
 	_, text := r.Get(n, "/status")
-	must(r.T, json.Unmarshal([]byte(text), &response))
+	must.OK(r.T, json.Unmarshal([]byte(text), &response))
 	return response.Status
 }

@@ -23,6 +23,7 @@ import (
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
+	"meridian/store/storetest/must"
 )
 
 // The recovery key is replaced while a node is down, and then all hosts are lost. The new key restores the newest
@@ -48,10 +49,10 @@ func TestAllHostsLostAfterNewRecoveryKey(t *testing.T) {
 	r.kill(r.Region.Nodes...)
 	r.load.stop()
 	for _, n := range r.Region.Nodes {
-		must(t, os.RemoveAll(harness.HostDir(n)))
+		must.OK(t, os.RemoveAll(harness.HostDir(n)))
 	}
 	list := filepath.Join(t.TempDir(), "list.destroyed")
-	must(t, os.Link(filepath.Join(r.backups, r.Region.ID+".destroyed"), list))
+	must.OK(t, os.Link(filepath.Join(r.backups, r.Region.ID+".destroyed"), list))
 	backups := r.scheduledBackups()
 	newBackup := backups[len(backups)-1]
 
@@ -84,7 +85,7 @@ func (r *region) waitForListedRemoval(holder string) {
 			return err
 		}
 		var header backup.RevocationList
-		must(r.T, json.NewDecoder(bytes.NewReader(text)).Decode(&header))
+		must.OK(r.T, json.NewDecoder(bytes.NewReader(text)).Decode(&header))
 		isRemoved := func(h protocol.KeyHolder) bool { return h.Name == holder && h.WasRemoved() }
 		if !slices.ContainsFunc(header.KeyHolders, isRemoved) {
 			return fmt.Errorf("the holders are %+v, want %s as a removed one", header.KeyHolders, holder)
@@ -148,15 +149,15 @@ func (r restore) trace() []harness.KillPoint {
 	r.emptyHost()
 	path := filepath.Join(r.T.TempDir(), "trace")
 	_, err := r.RunBelow(harness.TraceChanges(path), r.host, r.args...)
-	must(r.T, err)
+	must.OK(r.T, err)
 	trace, err := os.ReadFile(path)
-	must(r.T, err)
+	must.OK(r.T, err)
 	return harness.KillPoints(r.T, string(trace), harness.HostDir(r.host))
 }
 
 func (r restore) emptyHost() {
-	must(r.T, os.RemoveAll(harness.HostDir(r.host)))
-	must(r.T, os.Mkdir(harness.HostDir(r.host), 0o700))
+	must.OK(r.T, os.RemoveAll(harness.HostDir(r.host)))
+	must.OK(r.T, os.Mkdir(harness.HostDir(r.host), 0o700))
 }
 
 // startRestored starts a restored node, waits for the keyring rotation that follows a restore, and restarts the node.
@@ -207,7 +208,7 @@ var snapshotID = regexp.MustCompile(`snapshots/[^/]+`)
 func (r restore) readFiles() files {
 	found := files{}
 	host := os.DirFS(harness.HostDir(r.host))
-	must(r.T, fs.WalkDir(host, ".", func(path string, entry fs.DirEntry, err error) error {
+	must.OK(r.T, fs.WalkDir(host, ".", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() {
 			return err
 		}
@@ -238,7 +239,7 @@ func (r restore) readFiles() files {
 // readRawKey returns the bytes of the key in a key file.
 func readRawKey(t testing.TB, path string) []byte {
 	text, err := os.ReadFile(path)
-	must(t, err)
+	must.OK(t, err)
 	_, encoded, _ := strings.Cut(string(text), "\nkey: ")
 	key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(encoded))
 	if err != nil || len(key) != crypto.KeyBytes {

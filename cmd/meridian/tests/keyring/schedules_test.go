@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/must"
 )
 
 // A node's key file is decrypted by an external command (its provider). The test breaks that command during a keyring
@@ -29,7 +30,7 @@ func TestFailingProvider(t *testing.T) {
 		n, _ := r.pick(fault.role)
 		p := r.Providers[n]
 		oldFile, err := os.ReadFile(p.NodeKey)
-		must(t, err)
+		must.OK(t, err)
 		// In a keyring rotation, the node writes a new key file and reads it back. Break the command that decrypts the
 		// file at that moment. The node must keep its old key.
 		r.holdNextKey(n)
@@ -42,7 +43,7 @@ func TestFailingProvider(t *testing.T) {
 		})
 		r.load.waitForProgress(t)
 		file, err := os.ReadFile(p.NodeKey)
-		must(t, err)
+		must.OK(t, err)
 		if !bytes.Equal(file, oldFile) || nodeKeyID(k, n) != nodeKeyID(before, n) {
 			t.Errorf("%s has replaced its old key, although its provider cannot decrypt the new one", n.ID)
 		}
@@ -151,30 +152,30 @@ func beginReimport(r *region) func(*testing.T) {
 	c := r.at(r.Region.Nodes[0])
 	material := randomMaterial()
 	token, err := prepareImport(r.T.Context(), c)
-	must(r.T, err)
-	must(r.T, token.Import(r.T.Context(), c, material))
+	must.OK(r.T, err)
+	must.OK(r.T, token.Import(r.T.Context(), c, material))
 	made, err := encrypt(r.T.Context(), c, token.KeyID)
-	must(r.T, err)
+	must.OK(r.T, err)
 	harness.Must[struct{}](r.T, c, protocol.ActionDeleteKeyMaterial, params{"KeyId": token.KeyID})
 	return func(t *testing.T) {
 		reimport := func(material []byte) error {
 			token, err := harness.GetImportToken(t.Context(), c, token.KeyID)
-			must(t, err)
+			must.OK(t, err)
 			return token.Import(t.Context(), c, material)
 		}
 		if err := reimport(randomMaterial()); err == nil {
 			t.Fatal("the key accepts different material")
 		}
-		must(t, reimport(material))
-		must(t, made.decrypt(t.Context(), c))
+		must.OK(t, reimport(material))
+		must.OK(t, made.decrypt(t.Context(), c))
 	}
 }
 
 func beginImport(r *region) func(*testing.T) {
 	c := r.at(r.Region.Nodes[0])
 	token, err := prepareImport(r.T.Context(), c)
-	must(r.T, err)
-	return func(t *testing.T) { must(t, token.Import(t.Context(), c, randomMaterial())) }
+	must.OK(r.T, err)
+	return func(t *testing.T) { must.OK(t, token.Import(t.Context(), c, randomMaterial())) }
 }
 
 func beginAuditLog(r *region) func(*testing.T) {
@@ -185,7 +186,7 @@ func beginAuditLog(r *region) func(*testing.T) {
 	verify := []string{"audit", "verify"}
 	addCheckpoint := func() {
 		path := filepath.Join(r.T.TempDir(), "checkpoint.txt")
-		must(r.T, os.WriteFile(path, []byte(r.MustRun(n, "audit", "checkpoint")+"\n"), 0o600))
+		must.OK(r.T, os.WriteFile(path, []byte(r.MustRun(n, "audit", "checkpoint")+"\n"), 0o600))
 		verify = append(verify, "--checkpoint", path)
 	}
 	addCheckpoint()
@@ -216,7 +217,7 @@ func beginReplication(r *region) func(*testing.T) {
 	id := harness.CreateKey(r.T, here)
 	harness.MustMeridian[struct{}](r.T, here, protocol.ActionReplicateKey, params{"KeyId": id, "Region": peer.ID})
 	first, err := encrypt(r.T.Context(), here, id)
-	must(r.T, err)
+	must.OK(r.T, err)
 	harness.MustMeridian[struct{}](r.T, there, protocol.ActionRotateKeyring, nil)
 	return func(t *testing.T) {
 		waitForKeyring(t, there, "the other region has rotated", func(k protocol.Keyring) bool {
@@ -225,14 +226,14 @@ func beginReplication(r *region) func(*testing.T) {
 		r.Kill(peer.Nodes...)
 		r.Start(peer.Nodes...)
 		r.WaitReady(peer.Nodes...)
-		must(t, first.decrypt(t.Context(), there))
+		must.OK(t, first.decrypt(t.Context(), there))
 		eventually(t, "creating a version in both regions", func() error {
 			_, err := here.Call(t.Context(), protocol.ActionCreateKeyVersion, params{"KeyId": id}, nil)
 			return err
 		})
 		second, err := encrypt(t.Context(), here, id)
-		must(t, err)
-		must(t, second.decrypt(t.Context(), there))
+		must.OK(t, err)
+		must.OK(t, second.decrypt(t.Context(), there))
 	}
 }
 
@@ -243,7 +244,7 @@ func beginRenewal(r *region) func(*testing.T) {
 		old := map[string][]byte{}
 		for _, path := range []string{listen.API.TLS.Cert, listen.Cluster.TLS.Cert} {
 			text, err := os.ReadFile(path)
-			must(t, err)
+			must.OK(t, err)
 			old[path] = text
 		}
 		r.MustRun(n, "cluster", "renew")
@@ -258,5 +259,5 @@ func beginRenewal(r *region) func(*testing.T) {
 func beginJoin(r *region) func(*testing.T) {
 	token := r.Token()
 	made := r.encryptWithNewKey()
-	return func(t *testing.T) { must(t, made.decrypt(t.Context(), r.at(r.Join(token)))) }
+	return func(t *testing.T) { must.OK(t, made.decrypt(t.Context(), r.at(r.Join(token)))) }
 }

@@ -21,6 +21,7 @@ import (
 	"meridian/crypto"
 	"meridian/store/seal"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // search recovers key material from the raw bytes of files. It ignores their structure, so it also finds old log
@@ -38,7 +39,7 @@ type search struct {
 // newSearch returns an empty search. Call addFiles before recover.
 func newSearch(t testing.TB, region, hexClusterID string) *search {
 	clusterID, err := hex.DecodeString(hexClusterID)
-	must(t, err)
+	must.OK(t, err)
 	return &search{
 		t:         t,
 		region:    region,
@@ -51,7 +52,7 @@ func newSearch(t testing.TB, region, hexClusterID string) *search {
 
 // addFiles reads all files below a directory, and keeps everything that looks like a keyring or a wrapped secret.
 func (s *search) addFiles(dir string) {
-	must(s.t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+	must.OK(s.t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		var text []byte
 		if err == nil && entry.Type().IsRegular() {
 			text, err = os.ReadFile(path)
@@ -148,11 +149,11 @@ func (s *search) openKeyrings(key seal.Provider) (encoded [][]byte) {
 				continue
 			}
 			cipher, err := crypto.NewXAES(generationKey)
-			must(s.t, err)
+			must.OK(s.t, err)
 			plaintext, err := cipher.Open(nil, k.Ciphertext, aad)
-			must(s.t, err)
+			must.OK(s.t, err)
 			content := new(storepb.KeyringContent)
-			must(s.t, proto.Unmarshal(plaintext, content))
+			must.OK(s.t, proto.Unmarshal(plaintext, content))
 			encoded = append(encoded, content.Keks)
 		}
 	}
@@ -164,18 +165,18 @@ func (s *search) openKeyrings(key seal.Provider) (encoded [][]byte) {
 // which that attacker can unwrap the key material for the given ciphertext.
 func (s *search) recover(key seal.Provider, c ciphertext) (files []string) {
 	blob, err := crypto.ParseBlob(c.blob)
-	must(s.t, err)
+	must.OK(s.t, err)
 	binding := crypto.MaterialBinding(s.region, blob.KeyID, blob.VersionID, blob.Algorithm)
 	for _, encoded := range s.openKeyrings(key) {
 		keks, err := crypto.ParseKeyring(encoded)
-		must(s.t, err)
+		must.OK(s.t, err)
 		for secret, paths := range s.secrets {
 			material, err := keks.Unwrap(binding, []byte(secret))
 			if err != nil {
 				continue
 			}
 			cipher, err := crypto.NewCipher(blob.Algorithm, material)
-			must(s.t, err)
+			must.OK(s.t, err)
 			plaintext, err := blob.Open(nil, cipher, crypto.Context{})
 			if err != nil || !bytes.Equal(plaintext, c.plaintext) {
 				s.t.Fatalf("the material in %v does not decrypt the ciphertext: %v", paths, err)

@@ -14,6 +14,7 @@ import (
 	"meridian/crypto"
 	"meridian/store/seal"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // killPoint is a step of a keyring rotation at which a node is killed. Its function reach advances a rotation from the
@@ -95,7 +96,7 @@ func (r *region) killAt(point killPoint, role string) *rotation {
 func (r *rotation) sendSlowWrite(before string) {
 	r.T.Helper()
 	keyring, err := readManifest(r.T, before).OpenKeyring(r.T.Context(), openKey(r.T, r.recoveryKey))
-	must(r.T, err)
+	must.OK(r.T, err)
 	defer keyring.Close()
 	create, made := newKey(r.T, r.Region.ID, keyring.Wrap)
 	k := r.keyring()
@@ -109,7 +110,7 @@ func (r *rotation) sendSlowWrite(before string) {
 	})
 	id := crypto.KeyID(create.GetCreateKey().KeyId)
 	_, keyStatus, err := harness.DescribeKeyring(r.T.Context(), r.at(r.other), id.String())
-	must(r.T, err)
+	must.OK(r.T, err)
 	switch isCurrent := k.CurrentKEK == r.before.CurrentKEK; {
 	case isCurrent && result.Code == storepb.Code_OK:
 		r.load.ciphertexts.add(made)
@@ -153,12 +154,12 @@ func (r *region) startHeldRotation(victimRole string) *rotation {
 // steps.
 func (r *rotation) reachUnrenamedKey() {
 	p := r.Providers[r.victim]
-	must(r.T, os.Rename(p.NodeKey, p.NodeKey+".aside"))
-	must(r.T, os.Mkdir(p.NodeKey, 0o700))
+	must.OK(r.T, os.Rename(p.NodeKey, p.NodeKey+".aside"))
+	must.OK(r.T, os.Mkdir(p.NodeKey, 0o700))
 	r.restoreFile = func() {
-		must(r.T, errors.Join(os.Remove(p.NodeKey), os.Rename(p.NodeKey+".aside", p.NodeKey)))
+		must.OK(r.T, errors.Join(os.Remove(p.NodeKey), os.Rename(p.NodeKey+".aside", p.NodeKey)))
 		_, err := os.Stat(p.NodeKey + seal.PendingSuffix)
-		must(r.T, err)
+		must.OK(r.T, err)
 	}
 	old := nodeKeyID(r.keyring(), r.victim)
 	p.Repair()

@@ -21,6 +21,7 @@ import (
 	"meridian/cluster/base/disk"
 	"meridian/cluster/node/raftlog"
 	"meridian/store"
+	"meridian/store/storetest/must"
 )
 
 // flipOnDevice flips a bit of a file in the image of the loop device. The page cache keeps the intact copy.
@@ -28,45 +29,45 @@ func (v volume) flipOnDevice(t *testing.T, path string, offset int64) {
 	const fibmap = 1 // the ioctl that maps a file's block to the device's
 	v.requireMounted()
 	file, err := os.Open(path)
-	must(t, err)
+	must.OK(t, err)
 	defer file.Close()
-	must(t, file.Sync())
+	must.OK(t, file.Sync())
 	cached, err := io.ReadAll(file)
-	must(t, err)
+	must.OK(t, err)
 	var stat unix.Statfs_t
-	must(t, unix.Statfs(path, &stat))
+	must.OK(t, unix.Statfs(path, &stat))
 	block := int32(offset / stat.Bsize)
 	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, file.Fd(), fibmap, uintptr(unsafe.Pointer(&block))); errno != 0 {
 		t.Fatal(errno)
 	}
 	image, err := os.OpenFile(filepath.Join(v.backing.dir, "image"), os.O_RDWR, 0)
-	must(t, err)
+	must.OK(t, err)
 	at := int64(block)*stat.Bsize + offset%stat.Bsize
 	stored := make([]byte, 1)
 	_, err = image.ReadAt(stored, at)
-	must(t, err)
+	must.OK(t, err)
 	if stored[0] != cached[offset] {
 		t.Fatalf("the image has the byte %#x; want %#x", stored[0], cached[offset])
 	}
 	stored[0] ^= 1
 	_, err = image.WriteAt(stored, at)
-	must(t, errors.Join(err, image.Close()))
+	must.OK(t, errors.Join(err, image.Close()))
 }
 
 // writeSnapshot opens a Raft snapshot store on a volume. It returns that store, and a snapshot in it that has been
 // written but not yet closed.
 func writeSnapshot(t *testing.T, v volume) (*raftlog.Snapshots, raft.SnapshotSink) {
 	state, err := store.Open(store.Config{Path: filepath.Join(v.dir, "state.db")})
-	must(t, err)
+	must.OK(t, err)
 	defer state.Close()
 	view, err := state.Snapshot()
-	must(t, err)
+	must.OK(t, err)
 	defer view.Close()
 	snapshots, err := raftlog.OpenSnapshots(v.dir, disk.Limits{Free: disk.FreeBytes}, hclog.NewNullLogger())
-	must(t, err)
+	must.OK(t, err)
 	sink, err := snapshots.Create(raft.SnapshotVersionMax, 1, 1, raft.Configuration{}, 1, new(raft.InmemTransport))
-	must(t, err)
-	must(t, view.Persist(sink))
+	must.OK(t, err)
+	must.OK(t, view.Persist(sink))
 	return snapshots, sink
 }
 
@@ -87,8 +88,8 @@ func TestFilesAreVerifiedFromTheDevice(t *testing.T) {
 			t.Run(string(fs)+"/"+file, func(t *testing.T) {
 				v := newVolume(t, t.TempDir(), fs)
 				snapshots, sink := writeSnapshot(t, v)
-				must(t, sink.Close())
-				must(t, snapshots.Check(t.Context(), sink.ID(), unthrottled))
+				must.OK(t, sink.Close())
+				must.OK(t, snapshots.Check(t.Context(), sink.ID(), unthrottled))
 				v.flipOnDevice(t, filepath.Join(snapshots.Path(sink.ID()), file), offset)
 				if snapshots.Check(t.Context(), sink.ID(), unthrottled) == nil {
 					t.Error("the check has missed the flipped bit")
@@ -98,15 +99,15 @@ func TestFilesAreVerifiedFromTheDevice(t *testing.T) {
 		t.Run(string(fs)+"/new backup", func(t *testing.T) {
 			v := newVolume(t, t.TempDir(), fs)
 			p, err := backup.CreatePartial(filepath.Join(v.dir, "backup"))
-			must(t, err)
+			must.OK(t, err)
 			defer p.Close()
 			_, err = p.Write([]byte("backup"))
-			must(t, err)
+			must.OK(t, err)
 			v.flipOnDevice(t, filepath.Join(v.dir, ".backup.partial"), 0)
 			content, err := p.ReadBack()
-			must(t, err)
+			must.OK(t, err)
 			got, err := io.ReadAll(content)
-			must(t, err)
+			must.OK(t, err)
 			// Flipping the lowest bit of "b" gives "c".
 			if !bytes.Equal(got, []byte("cackup")) {
 				t.Errorf("read back %q; want the device's %q", got, "cackup")
@@ -124,11 +125,11 @@ func TestBitThatFlipsOnTheDeviceIsFound(t *testing.T) {
 	t.Run("by backup check", func(t *testing.T) {
 		path := filepath.Join(n.volume.dir, "saved.backup")
 		_, err := n.meridian("backup", "save", path)
-		must(t, err)
+		must.OK(t, err)
 		_, err = n.meridian("backup", "check", path)
-		must(t, err)
+		must.OK(t, err)
 		info, err := os.Stat(path)
-		must(t, err)
+		must.OK(t, err)
 		n.volume.flipOnDevice(t, path, info.Size()/2)
 		if _, err := n.meridian("backup", "check", path); err == nil {
 			t.Error("the check has missed the flipped bit")
@@ -138,14 +139,14 @@ func TestBitThatFlipsOnTheDeviceIsFound(t *testing.T) {
 	t.Run("by the periodic check", func(t *testing.T) {
 		const warning = "the newest snapshot is unusable"
 		damaged := map[string]bool{}
-		must(t, eventually(func() error {
+		must.OK(t, eventually(func() error {
 			log, err := os.ReadFile(n.LogFile)
 			if err != nil || len(damaged) > 0 && strings.Contains(string(log), warning) {
 				return err
 			}
 			// The node may take a newer snapshot before it checks the damaged one, so damage each one that appears.
 			paths, err := filepath.Glob(filepath.Join(n.volume.dir, n.ID, "snapshots", "*[0-9]", "state.bin"))
-			must(t, err)
+			must.OK(t, err)
 			for _, path := range paths {
 				if !damaged[path] {
 					n.volume.flipOnDevice(t, path, 1000)

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"meridian/cluster/protocol"
+	"meridian/store/storetest/must"
 )
 
 // A node keeps decrypting while its block device is paused, even if the kernel evicts its files from the page cache.
@@ -32,7 +33,7 @@ func TestPausedDeviceWithAColdPageCache(t *testing.T) {
 			for range 300 {
 				keys = append(keys, n.newKey())
 			}
-			must(t, eventually(func() error { // The node first writes usage.db after a minute.
+			must.OK(t, eventually(func() error { // The node first writes usage.db after a minute.
 				_, err := os.Stat(filepath.Join(n.volume.dir, n.ID, "usage.db"))
 				return err
 			}))
@@ -77,13 +78,13 @@ func (n *node) readAll(ctx context.Context, keys []key) {
 // evict asks the kernel to drop one of the node's files from memory.
 func (n *node) evict(name string) {
 	path := filepath.Join(n.volume.dir, n.ID, name)
-	must(n.t, n.pageOut(path))
+	must.OK(n.t, n.pageOut(path))
 	file, err := os.Open(path)
-	must(n.t, err)
+	must.OK(n.t, err)
 	defer file.Close()
 	// Keep the file's first pages in the cache. They would stay there on a real node too, because each transaction reads
 	// them.
-	must(n.t, unix.Fadvise(int(file.Fd()), 16<<10, 0, unix.FADV_DONTNEED))
+	must.OK(n.t, unix.Fadvise(int(file.Fd()), 16<<10, 0, unix.FADV_DONTNEED))
 }
 
 // pageOut makes the kernel reclaim the pages of a file that the node has memory-mapped, except for pages under mlock.

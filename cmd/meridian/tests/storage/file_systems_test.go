@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"meridian/cluster/base/disk"
+	"meridian/store/storetest/must"
 )
 
 // Meridian warns about a data directory on Btrfs, which cannot reserve space, but not about one on XFS or ext4.
@@ -30,7 +31,7 @@ func TestNewNodeDecryptsOnAFullVolumeWithoutFallocate(t *testing.T) {
 	n := newRegion(t, "east", fault{fileSystem: ext3}).nodes[0]
 	k := n.newKey()
 	filler, err := os.Create(filepath.Join(n.volume.dir, "filler"))
-	must(t, err)
+	must.OK(t, err)
 	defer filler.Close()
 	block := make([]byte, 1<<20)
 	for range 100 {
@@ -41,7 +42,7 @@ func TestNewNodeDecryptsOnAFullVolumeWithoutFallocate(t *testing.T) {
 		if !disk.IsFull(err) {
 			t.Fatal(err)
 		}
-		must(t, n.decrypt(k))
+		must.OK(t, n.decrypt(k))
 	}
 }
 
@@ -51,8 +52,8 @@ func TestStatusReportsExhaustedInodes(t *testing.T) {
 	r := newRegion(t, "east", fault{})
 	v := r.nodes[0].volume
 	v.requireMounted()
-	must(t, unix.Mount("", v.dir, "", unix.MS_REMOUNT, "nr_inodes=100"))
-	must(t, eventually(func() error {
+	must.OK(t, unix.Mount("", v.dir, "", unix.MS_REMOUNT, "nr_inodes=100"))
+	must.OK(t, eventually(func() error {
 		status, err := r.status()
 		if err == nil && !strings.Contains(describe(status), "no free inodes") {
 			err = errors.New(describe(status))

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/client"
+	"meridian/store/storetest/must"
 )
 
 // list is a slice for concurrent use.
@@ -97,13 +98,13 @@ type load struct {
 
 func startLoad(r *region, k key) *load {
 	log, err := os.Create(filepath.Join(r.logs, "calls.log"))
-	must(r.t, err)
+	must.OK(r.t, err)
 	ctx, cancel := context.WithCancel(r.t.Context())
 	l := &load{region: r, ctx: ctx, log: log, began: time.Now()}
 	l.stop = sync.OnceFunc(func() {
 		cancel()
 		l.workers.Wait()
-		must(r.t, log.Close())
+		must.OK(r.t, log.Close())
 	})
 	r.t.Cleanup(l.stop)
 	for _, n := range r.nodes {

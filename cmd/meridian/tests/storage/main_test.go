@@ -70,13 +70,6 @@ func enterNamespaces() error {
 	return syscall.Exec(unshare, args, append(os.Environ(), namespaced+"=1", "NO_PROXY=*"))
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // run runs a command, which must succeed, and returns its output.
 func run(t *testing.T, command ...string) string {
 	t.Helper()

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+
+	"meridian/store/storetest/must"
 )
 
 var subnets atomic.Int32
@@ -26,9 +28,9 @@ type host struct{ address, namespace string }
 
 func newHost(t *testing.T, address string) host {
 	h := host{address, filepath.Join(t.TempDir(), "net")}
-	must(t, os.WriteFile(h.namespace, nil, 0o600))
+	must.OK(t, os.WriteFile(h.namespace, nil, 0o600))
 	run(t, "unshare", "--net="+h.namespace, "true")
-	t.Cleanup(func() { must(t, syscall.Unmount(h.namespace, syscall.MNT_DETACH)) })
+	t.Cleanup(func() { must.OK(t, syscall.Unmount(h.namespace, syscall.MNT_DETACH)) })
 	link := "to" + address
 	run(t, "ip", "link", "add", link, "type", "veth", "peer", "name", "eth0", "netns", h.namespace)
 	run(t, "ip", "link", "set", link, "master", "switch", "up")
@@ -75,7 +77,7 @@ func dropLarge(t *testing.T, from, to host, mtu int) (end func()) {
 	}
 	// The nodes might never send a large packet, so send one oversized UDP datagram to prove that the rule drops it.
 	run(t, from.command("bash", "-c", fmt.Sprintf("head -c %d /dev/zero >/dev/udp/%s/9", mtu, to.address))...)
-	must(t, eventually(func() error {
+	must.OK(t, eventually(func() error {
 		if !hasCounted("dropped") {
 			return errors.New("the filter has dropped no packet")
 		}

@@ -15,6 +15,7 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/must"
 )
 
 // A node that is not ready closes connections, so that clients move to another node. Here all disks freeze, so no node
@@ -34,7 +35,7 @@ func TestOutageOfAllNodesCausesFewHandshakes(t *testing.T) {
 	var fleet []*client.Client
 	for i := range clients {
 		fleet = append(fleet, r.newClient(r.nodes[i%len(r.nodes)]))
-		must(t, decrypt(fleet[i]))
+		must.OK(t, decrypt(fleet[i]))
 	}
 	handshakes.Store(0)
 
@@ -62,7 +63,7 @@ func TestOutageOfAllNodesCausesFewHandshakes(t *testing.T) {
 		t.Errorf("%d calls got a 503; want at least twice the %d handshakes", calls, got)
 	}
 	for _, c := range fleet {
-		must(t, eventually(func() error { return decrypt(c) }))
+		must.OK(t, eventually(func() error { return decrypt(c) }))
 	}
 }
 
@@ -76,7 +77,7 @@ func TestHandoverToAFullRegionIsRefused(t *testing.T) {
 	k := first.nodes[0].newKey()
 	awaitReadyPair(first)
 	description, err := second.nodes[0].meridian("region", "describe", "--with-access-key")
-	must(t, err)
+	must.OK(t, err)
 	handOver := func(flags string) error {
 		n := first.nodes[0]
 		pipe := n.command("sh", "-c", `printf %s "$0" | "$@"`, description)
@@ -87,7 +88,7 @@ func TestHandoverToAFullRegionIsRefused(t *testing.T) {
 
 	// Fill the second region's disks, and wait until its status says that it no longer accepts writes.
 	free := full.apply(second, second.nodes)
-	must(t, eventually(func() error {
+	must.OK(t, eventually(func() error {
 		status, err := second.status()
 		if err == nil && status.Writes == "taken" {
 			err = errors.New(describe(status))
@@ -100,6 +101,6 @@ func TestHandoverToAFullRegionIsRefused(t *testing.T) {
 		}
 	}
 	free()
-	must(t, eventually(func() error { return handOver("--yes --reason test") }))
-	must(t, second.nodes[0].callOnKey("EnableKey", k.id))
+	must.OK(t, eventually(func() error { return handOver("--yes --reason test") }))
+	must.OK(t, second.nodes[0].callOnKey("EnableKey", k.id))
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/must"
 )
 
 // These are the names in haproxy.cfg and docs/operations/one-name.md.
@@ -40,14 +41,14 @@ const (
 func pair(t *testing.T, first, second *region) {
 	for _, command := range []string{"region pair - --dry-run", "region pair -"} {
 		description, err := second.nodes[0].meridian("region", "describe", "--with-access-key")
-		must(t, err)
+		must.OK(t, err)
 		n := first.nodes[0]
 		pipe := n.command("sh", "-c", `printf %s "$0" | "$@"`, description)
 		_, err = harness.RunContext(t.Context(), pipe, n.Node, strings.Fields(command)...)
-		must(t, err)
+		must.OK(t, err)
 	}
 	for _, n := range slices.Concat(first.nodes, second.nodes) {
-		must(t, eventually(func() error {
+		must.OK(t, eventually(func() error {
 			_, err := n.get("/readyz/pair")
 			return err
 		}))
@@ -56,7 +57,7 @@ func pair(t *testing.T, first, second *region) {
 }
 
 func awaitReadyPair(r *region) {
-	must(r.t, eventually(func() error {
+	must.OK(r.t, eventually(func() error {
 		_, err := r.nodes[0].meridian("status", "--check")
 		return err
 	}))
@@ -75,10 +76,10 @@ func TestPairOverSmallMTU(t *testing.T) {
 	for home, partner := range map[*region]*region{first: second, second: first} {
 		for i, n := range home.nodes {
 			large, err := n.write()
-			must(t, err)
-			must(t, eventually(func() error { return partner.nodes[i].callOnKey("DescribeKey", large) }))
+			must.OK(t, err)
+			must.OK(t, eventually(func() error { return partner.nodes[i].callOnKey("DescribeKey", large) }))
 			k := n.newKey()
-			must(t, eventually(func() error { return partner.nodes[i].decrypt(k) }))
+			must.OK(t, eventually(func() error { return partner.nodes[i].decrypt(k) }))
 		}
 		awaitReadyPair(home)
 	}
@@ -100,14 +101,14 @@ func TestBalancerLeavesFrozenRegion(t *testing.T) {
 	pair(t, first, second)
 	k := first.nodes[0].newKey()
 	settings, err := first.nodes[0].meridian("user", "create", "app", "--key", k.id, "--allow", "encrypt,decrypt", "--aws")
-	must(t, err)
+	must.OK(t, err)
 	awaitReadyPair(first)
 	startHAProxy(t, balancer, first, second)
 
 	// This client trusts only the first region's CA, so Encrypt succeeds only if HAProxy sends it to that region.
 	sdk := newSDK(balancer, settings, first.ca)
 	encrypted, err := sdk.Encrypt(t.Context(), &kms.EncryptInput{KeyId: &k.id, Plaintext: []byte(plaintext)})
-	must(t, err)
+	must.OK(t, err)
 	sdk = newSDK(balancer, settings, slices.Concat(first.ca, second.ca))
 	decrypt := func(ctx context.Context) error {
 		out, err := sdk.Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: encrypted.CiphertextBlob})
@@ -116,7 +117,7 @@ func TestBalancerLeavesFrozenRegion(t *testing.T) {
 		}
 		return err
 	}
-	must(t, decrypt(t.Context()))
+	must.OK(t, decrypt(t.Context()))
 
 	// Freeze the first region, and measure the longest time without a successful Decrypt through HAProxy.
 	l := startLoad(first, k)
@@ -147,11 +148,11 @@ func TestBalancerLeavesFrozenRegion(t *testing.T) {
 // that configuration, and removes the settings that need particular paths or users on the machine.
 func startHAProxy(t *testing.T, h host, first, second *region) {
 	shipped, err := os.ReadFile("../../../../deploy/haproxy/haproxy.cfg")
-	must(t, err)
+	must.OK(t, err)
 	config := strings.NewReplacer("10.0.1.", first.subnet, "10.0.2.", second.subnet).Replace(string(shipped))
 	config = regexp.MustCompile(`(?m)^ +(log|chroot|user|group|stats socket) .*`).ReplaceAllString(config, "")
 	path := filepath.Join(t.TempDir(), "haproxy.cfg")
-	must(t, os.WriteFile(path, []byte(config), 0o600))
+	must.OK(t, os.WriteFile(path, []byte(config), 0o600))
 	line := h.command("haproxy", "-db", "-n", "100", "-f", path)
 	c := exec.CommandContext(t.Context(), line[0], line[1:]...)
 	c.Stderr = t.Output()
@@ -164,7 +165,7 @@ func startHAProxy(t *testing.T, h host, first, second *region) {
 		}
 	})
 	t.Cleanup(running.Wait)
-	must(t, eventually(func() error {
+	must.OK(t, eventually(func() error {
 		conn, err := net.Dial("tcp", h.address+":9410")
 		if err != nil {
 			return err

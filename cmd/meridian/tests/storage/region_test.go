@@ -24,6 +24,7 @@ import (
 	"meridian/cmd/meridian/internal/regionstatus"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
+	"meridian/store/storetest/must"
 )
 
 // These are RestartSec and RestartPreventExitStatus of the systemd unit.
@@ -57,7 +58,7 @@ func (n *node) start() {
 		cancel()
 	}
 	log, err := os.OpenFile(n.LogFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	must(n.t, err)
+	must.OK(n.t, err)
 	previous := n.exited
 	exited := make(chan struct{})
 	n.exited = exited
@@ -179,14 +180,14 @@ func newRegion(t *testing.T, id string, f fault, initFlags ...string) *region {
 		defer settingUp.Unlock()
 		r.addNode(f, append([]string{"init", "--region", id}, initFlags...)...)
 		token, err := r.nodes[0].meridian("cluster", "token", "--quiet", "--uses", "2")
-		must(t, err)
+		must.OK(t, err)
 		r.addNode(f, "join", token)
 		r.addNode(f, "join", token)
 	}()
-	must(t, eventually(r.checkHealthy))
+	must.OK(t, eventually(r.checkHealthy))
 
 	ca, err := os.ReadFile(filepath.Join(harness.HostDir(r.nodes[0].Node), "ca.crt"))
-	must(t, err)
+	must.OK(t, err)
 	r.ca = ca
 	for _, n := range r.nodes {
 		n.client = r.newClient(n)
@@ -197,7 +198,7 @@ func newRegion(t *testing.T, id string, f fault, initFlags ...string) *region {
 // newClient returns a client that uses the root access key and calls only node n.
 func (r *region) newClient(n *node) *client.Client {
 	secret, err := os.ReadFile(filepath.Join(harness.HostDir(r.nodes[0].Node), "root.secret"))
-	must(r.t, err)
+	must.OK(r.t, err)
 	c, err := client.New(client.Config{
 		Endpoints:   []string{n.Endpoint()},
 		AccessKeyID: "root",
@@ -205,7 +206,7 @@ func (r *region) newClient(n *node) *client.Client {
 		CA:          r.ca,
 		OnlyCA:      true,
 	})
-	must(r.t, err)
+	must.OK(r.t, err)
 	r.t.Cleanup(c.Close)
 	return c
 }
@@ -228,11 +229,11 @@ func (r *region) addNode(f fault, subcommand ...string) {
 	n.syscalls = &interceptor{volume: n.volume, calls: f.intercepts}
 	flags := []string{"--name", id, "--address", n.address, "--no-start", "--set", "listen.ops.address=:9412"}
 	_, err := n.meridian(append(subcommand, flags...)...)
-	must(t, err)
+	must.OK(t, err)
 	n.start()
 	t.Cleanup(func() { <-n.exited })
 	r.nodes = append(r.nodes, n)
-	must(t, eventually(func() error {
+	must.OK(t, eventually(func() error {
 		_, err := n.get("/readyz")
 		return err
 	}))
@@ -243,8 +244,8 @@ func (r *region) keepLogs(id string) {
 		return
 	}
 	dir := filepath.Join(*keep, r.t.Name(), id)
-	must(r.t, os.RemoveAll(dir))
-	must(r.t, os.CopyFS(dir, os.DirFS(r.logs)))
+	must.OK(r.t, os.RemoveAll(dir))
+	must.OK(r.t, os.CopyFS(dir, os.DirFS(r.logs)))
 	r.t.Log("the logs are in", dir)
 }
 

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"meridian/store/storetest/must"
 )
 
 // On full disks, DisableKey works until the space reserved for revocations is used up. The nodes then still decrypt,
@@ -35,7 +37,7 @@ func TestRevocationsUntilTheSpaceIsUsedUp(t *testing.T) {
 			revoked := first.newKey()
 			params := map[string]string{"KeyId": revoked.id, "Description": "x" + strings.Repeat("x", test.descriptionBytes)}
 			_, err := first.client.Call(t.Context(), "UpdateKeyDescription", params, nil)
-			must(t, err)
+			must.OK(t, err)
 			endFault := f.apply(r, r.nodes)
 
 			// Use up the reserve by disabling the same key again and again.
@@ -55,9 +57,9 @@ func TestRevocationsUntilTheSpaceIsUsedUp(t *testing.T) {
 				}
 				return err
 			}
-			must(t, allDecrypt())
+			must.OK(t, allDecrypt())
 			for range 40_000 { // enough audit records to fill several files
-				must(t, first.decrypt(kept))
+				must.OK(t, first.decrypt(kept))
 			}
 			for _, n := range r.nodes {
 				n.kill()
@@ -66,11 +68,11 @@ func TestRevocationsUntilTheSpaceIsUsedUp(t *testing.T) {
 			for _, n := range r.nodes {
 				n.start()
 			}
-			must(t, eventually(allDecrypt))
+			must.OK(t, eventually(allDecrypt))
 
 			// Once the disks have free space, DisableKey works again. No node may have exited by itself.
 			endFault()
-			must(t, eventually(func() error { return first.callOnKey("DisableKey", kept.id) }))
+			must.OK(t, eventually(func() error { return first.callOnKey("DisableKey", kept.id) }))
 			for _, n := range r.nodes {
 				if exits := n.exits.all(); len(exits) > 0 {
 					t.Errorf("%s exited at %v", n.ID, exits)

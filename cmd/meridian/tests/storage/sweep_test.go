@@ -9,6 +9,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"meridian/store/storetest/must"
 )
 
 // TestSweep applies each disk and network fault to the leader, to both followers, and to all nodes. During the fault it
@@ -51,7 +53,7 @@ func runCell(t *testing.T, f fault, target string) {
 	}
 	close(keys)
 	status, err := r.status()
-	must(t, err)
+	must.OK(t, err)
 	leader := r.node(status.Leader)
 	if leader == nil {
 		t.Fatal("no leader before the fault:", describe(status))

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"meridian/store/storetest/must"
 )
 
 // volumeBytes is the size of a volume. It is well above what the defaults of disk.min_free and disk.reserve need.
@@ -43,8 +45,8 @@ func newVolume(t *testing.T, dir string, fs fileSystem) volume {
 	if fs != tmpfs {
 		return newVolumeOn(newVolume(t, t.TempDir(), tmpfs), dir, fs, volumeBytes)
 	}
-	must(t, os.MkdirAll(dir, 0o700))
-	must(t, unix.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprint("size=", volumeBytes)))
+	must.OK(t, os.MkdirAll(dir, 0o700))
+	must.OK(t, unix.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprint("size=", volumeBytes)))
 	return mountedVolume(t, dir, nil)
 }
 
@@ -52,17 +54,17 @@ func newVolume(t *testing.T, dir string, fs fileSystem) volume {
 func newVolumeOn(backing volume, dir string, fs fileSystem, size int64) volume {
 	t := backing.t
 	image := filepath.Join(backing.dir, "image")
-	must(t, errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(image, nil, 0o600), os.Truncate(image, size)))
+	must.OK(t, errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(image, nil, 0o600), os.Truncate(image, size)))
 	run(t, "mkfs."+string(fs), "-q", image)
 	run(t, "mount", "-o", "loop", image, dir)
 	return mountedVolume(t, dir, &backing)
 }
 
 func mountedVolume(t *testing.T, dir string, backing *volume) volume {
-	t.Cleanup(func() { must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
-	must(t, os.Chmod(dir, 0o700))
+	t.Cleanup(func() { must.OK(t, unix.Unmount(dir, unix.MNT_DETACH)) })
+	must.OK(t, os.Chmod(dir, 0o700))
 	var stat unix.Stat_t
-	must(t, unix.Stat(dir, &stat))
+	must.OK(t, unix.Stat(dir, &stat))
 	return volume{t, dir, stat.Dev, backing}
 }
 
@@ -86,9 +88,9 @@ func (v volume) freeze() (end func()) {
 	thaw := exec.Command("sh", "-c", `trap "" TERM; read -r line; mountpoint -q "$0" && fsfreeze --unfreeze "$0"`, v.dir)
 	thaw.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	input, err := thaw.StdinPipe()
-	must(v.t, err)
-	must(v.t, thaw.Start())
-	end = sync.OnceFunc(func() { must(v.t, errors.Join(input.Close(), thaw.Wait())) })
+	must.OK(v.t, err)
+	must.OK(v.t, thaw.Start())
+	end = sync.OnceFunc(func() { must.OK(v.t, errors.Join(input.Close(), thaw.Wait())) })
 	v.t.Cleanup(end)
 	run(v.t, "fsfreeze", "--freeze", v.dir)
 	return end
@@ -98,7 +100,7 @@ func (v volume) freeze() (end func()) {
 func (v volume) fill() (end func()) {
 	v.requireMounted()
 	filler, err := os.Create(filepath.Join(v.dir, "filler"))
-	must(v.t, err)
+	must.OK(v.t, err)
 	var size int64
 	take := func() {
 		for _, step := range []int64{1 << 20, 4096} {
@@ -111,7 +113,7 @@ func (v volume) fill() (end func()) {
 		var stat unix.Statfs_t
 		return unix.Statfs(v.dir, &stat) == nil && stat.Bavail == 0
 	}
-	must(v.t, eventually(func() error {
+	must.OK(v.t, eventually(func() error {
 		take()
 		if !isFull() {
 			return errors.New("the volume still has free space")
@@ -130,7 +132,7 @@ func (v volume) fill() (end func()) {
 	end = sync.OnceFunc(func() {
 		cancel()
 		filling.Wait()
-		must(v.t, errors.Join(filler.Close(), os.Remove(filler.Name())))
+		must.OK(v.t, errors.Join(filler.Close(), os.Remove(filler.Name())))
 	})
 	v.t.Cleanup(end)
 	return end
