@@ -1,13 +1,16 @@
 package lease
 
 import (
+	"cmp"
+	"encoding/json"
 	"flag"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
-
-	"meridian/cluster/node/clustertest/mutant"
 )
 
 var tryMutants = flag.Bool("lease.mutants", false, "run the simulation with each mistake of TestMutants")
@@ -179,10 +182,28 @@ var staleAnswer = regexp.MustCompile(`.*(answered (from view|at index)|cannot an
 // overlay applies the edits to copies of the files, and returns the file for the go command's -overlay flag.
 func (m mistake) overlay(t *testing.T) string {
 	t.Helper()
-	var edits []mutant.Edit
+	dir := t.TempDir()
+	copies := map[string]string{} // by original
 	for _, e := range m.edits {
-		edits = append(edits, mutant.Edit{Path: "cluster/node/internal/lease/" + e.file, Old: e.old, New: e.new})
+		source, err := os.ReadFile(cmp.Or(copies[e.file], e.file))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if count := strings.Count(string(source), e.old); count != 1 {
+			t.Fatalf("%s contains this %d times, want once: %s", e.file, count, e.old)
+		}
+		copies[e.file] = filepath.Join(dir, e.file)
+		if err := os.WriteFile(copies[e.file], []byte(strings.Replace(string(source), e.old, e.new, 1)), 0o600); err != nil {
+			t.Fatal(err)
+		}
 	}
-	// Leave mutants_test.go out of the build, to save the time of linking its imports.
-	return mutant.Overlay(t, edits, "mutants_test.go")
+	overlay, err := json.Marshal(struct{ Replace map[string]string }{copies})
+	if err != nil {
+		t.Fatal(err)
+	}
+	path := filepath.Join(dir, "overlay.json")
+	if err := os.WriteFile(path, overlay, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
 }
