@@ -38,7 +38,7 @@ func (s *Session) NoteRegion(ctx context.Context) {
 	if !s.alwaysNamesRegion {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, optionalCheckTimeout)
+	ctx, cancel := context.WithTimeout(ctx, OptionalCheckTimeout)
 	defer cancel()
 	if _, err := s.ActingRegion(ctx); err != nil {
 		s.WarnAlways("cannot tell which region has responded: %v", err)

@@ -24,7 +24,7 @@ func (s *Session) updatedCA(ctx context.Context, trusted string) (string, error)
 		return "", fmt.Errorf("the response to DescribeCluster is malformed: %w", err)
 	}
 	var kept string
-	for _, certificate := range pemCertificates([]byte(trusted)) {
+	for _, certificate := range PEMCertificates([]byte(trusted)) {
 		if string(certificate) == members.NewRoot || !hasSignedAny(certificate, bridge) {
 			kept += string(certificate)
 		}
@@ -34,7 +34,7 @@ func (s *Session) updatedCA(ctx context.Context, trusted string) (string, error)
 	}
 	s.WarnAlways("your own settings trust a root CA that the region has replaced, so the output has the new root " +
 		"instead. Update your settings from ca.crt on a node's host")
-	return joinCAs(members.NewRoot, kept), nil
+	return JoinCAs(members.NewRoot, kept), nil
 }
 
 // hasSignedAny reports whether the CA, given as PEM, has signed one of the certificates.

@@ -51,7 +51,7 @@ func completeRegions(c *cobra.Command, _ []string, prefix string) ([]cobra.Compl
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	t, err := v.Flags.locate("")
+	t, err := v.Flags.Locate("")
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}

@@ -41,15 +41,15 @@ func TestHostCommandsReadTheEnvironment(t *testing.T) {
 				name, value, _ := strings.Cut(variable, "=")
 				t.Setenv("MERIDIAN_"+name, value)
 			}
-			v := APICommand{Flags: *newClientFlags()}
-			target, err := v.resolveTarget(t.Context(), nil)
+			flags := newClientFlags()
+			target, err := newResolver(flags, nil).Own(t.Context())
 			if err != nil {
 				if !strings.Contains(err.Error(), tt.want) {
 					t.Errorf("got %v, want %s", err, tt.want)
 				}
 				return
 			}
-			got := target.Endpoints[0] + " " + target.advertised(target.Endpoints...)[0]
+			got := target.Endpoints[0] + " " + target.Advertised(target.Endpoints...)[0]
 			if got != tt.want || string(target.Secret) != "hostsecret" {
 				t.Errorf("got %s with the secret from %s, want %s", got, target.KeySource, tt.want)
 			}

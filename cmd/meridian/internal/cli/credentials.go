@@ -70,10 +70,10 @@ func IsSecretVariable(name string) bool { return slices.Contains(secretVariables
 
 // The values of Target.KeySource that change what a command does or advises.
 const (
-	keySourceFlags    = "the flags"
-	keySourceEnv      = "the environment"
-	keySourceLogin    = "meridian login"
-	keySourceProvider = "the identity provider"
+	KeySourceFlags    = "the flags"
+	KeySourceEnv      = "the environment"
+	KeySourceLogin    = "meridian login"
+	KeySourceProvider = "the identity provider"
 )
 
 // useAccessKey replaces the target's credentials with an access key. source says in messages where that came from.
@@ -102,7 +102,7 @@ func (f *ClientFlags) findAccessKey(t *Target, in io.Reader) error {
 			return clierr.UsageError("--access-key-secret-file needs --access-key-id")
 		}
 		secret, err := f.readSecret(id == envID, envSecret, in)
-		t.useAccessKey(id, secret, keySourceFlags)
+		t.useAccessKey(id, secret, KeySourceFlags)
 		t.isKeyNamed = true
 		return err
 	case f.profile != "", t.IsDev() && f.selectsProfile():
@@ -133,14 +133,14 @@ func (f *ClientFlags) findAccessKey(t *Target, in io.Reader) error {
 // useKeyFromEnv signs with the access key of the environment. That of a session needs its token too.
 func (t *Target) useKeyFromEnv(id string, secret crypto.Secret) error {
 	if !strings.HasPrefix(id, protocol.SessionKeyPrefix) {
-		t.useAccessKey(id, secret, keySourceEnv)
+		t.useAccessKey(id, secret, KeySourceEnv)
 		return nil
 	}
 	s := client.Session{AccessKeyID: id, Secret: secret, Token: Getenv(protocol.EnvSecurityToken)}
 	if s.Token == "" {
 		return clierr.UsageError("the access key in the environment is a session's, but %s is not set", protocol.EnvSecurityToken)
 	}
-	t.useAccessKey("", nil, keySourceEnv)
+	t.useAccessKey("", nil, KeySourceEnv)
 	t.Session = func() (client.Session, error) { return s, nil }
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,15 +17,15 @@ import (
 // instance knows that key, which it sends a request to find out. This lets people try out policies. The environment
 // often holds an access key for another service instead, in which case the command signs as root and prints a warning.
 // A workload's token always replaces the root access key, so that its rejection shows. Other targets are unchanged.
-func (f *ClientFlags) preferExplicitKey(ctx context.Context, t *Target, in io.Reader) error {
+func (r Resolver) preferExplicitKey(ctx context.Context, t *Target) error {
 	isDev := t.IsDev()
 	usesDevRootKey := isDev && !t.isKeyNamed && t.AccessKeyID == t.Known.AccessKeyID
 	switch {
 	case !usesDevRootKey:
 		return nil
-	case f.selectsWorkload() && firstEnv(idVariables...) == "":
+	case r.selectsWorkload() && firstEnv(idVariables...) == "":
 		return t.useWorkloadFromEnv()
-	case !f.hasExplicitKey():
+	case !r.hasExplicitKey():
 		if Getenv(protocol.EnvRoleARN) != "" {
 			warnOfDevRoot(t, fmt.Errorf("%s is set, but %s is not", protocol.EnvRoleARN, protocol.EnvTokenFile))
 		} else if name := awsUserVariable(t.File.Regions); name != "" {
@@ -36,13 +35,13 @@ func (f *ClientFlags) preferExplicitKey(ctx context.Context, t *Target, in io.Re
 	}
 	explicit := *t
 	explicit.AccessKeyID = ""
-	err := f.findAccessKey(&explicit, in)
-	hasSameRootKey := func(r ReadyRegion) bool { return r.AccessKeyID == explicit.AccessKeyID }
+	err := r.findAccessKey(&explicit, r.In)
+	hasSameRootKey := func(region ReadyRegion) bool { return region.AccessKeyID == explicit.AccessKeyID }
 	if err == nil && slices.ContainsFunc(t.File.Regions, hasSameRootKey) {
 		return nil // "meridian dev env" put one of the instance's root access keys into the environment
 	}
 	if err == nil {
-		err = explicit.checkAccessKeyKnown(ctx)
+		err = r.checkAccessKeyKnown(ctx, &explicit)
 	}
 	if err != nil {
 		warnOfDevRoot(t, err)
@@ -76,13 +75,13 @@ func warnOnStderr(err error) { fmt.Fprintln(os.Stderr, cliout.Printable("Warning
 
 // checkAccessKeyKnown fails if the region does not have the target's access key. It ignores other errors of the call,
 // because the command's own request will report them.
-func (t *Target) checkAccessKeyKnown(ctx context.Context) error {
-	s, err := new(Session).WithTarget(t)
+func (r Resolver) checkAccessKeyKnown(ctx context.Context, t *Target) error {
+	c, err := r.Connect(t)
 	if err != nil {
 		return err
 	}
-	defer s.Client.Close()
-	_, _, err = s.CallerIdentity(ctx)
+	defer c.Close()
+	_, _, err = c.CallerIdentity(ctx)
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == protocol.CodeInvalidAccessKeyIdNotFound {
 		return fmt.Errorf("the region does not know the access key %s from %s", t.AccessKeyID, t.KeySource)
 	}

@@ -1,12 +1,10 @@
 package cli
 
 import (
-	"context"
 	"encoding/base64"
 	"net"
 	"net/url"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -117,7 +115,7 @@ func targetEnviron(r *ReadyRegion) []string {
 // hasCompleteCAFile reports whether the region has a CA file that may be named to SDKs. A file without the partner's CA
 // would work until the day on which the region is lost.
 func (r *ReadyRegion) hasCompleteCAFile() bool {
-	return r.CAFile != "" && (r.Partner == nil || joinCAs(r.CA, r.Partner.CA) == r.CA)
+	return r.CAFile != "" && (r.Partner == nil || JoinCAs(r.CA, r.Partner.CA) == r.CA)
 }
 
 // caEnviron returns the variable that carries a region's CA and that of its partner, or else names the region's CA
@@ -125,7 +123,7 @@ func (r *ReadyRegion) hasCompleteCAFile() bool {
 func caEnviron(r *ReadyRegion) []string {
 	ca := r.CA
 	if r.Partner != nil {
-		ca = joinCAs(ca, r.Partner.CA)
+		ca = JoinCAs(ca, r.Partner.CA)
 	}
 	switch {
 	case ca != "" && len(ca) <= maxCAVariableBytes:
@@ -145,44 +143,10 @@ func (t *Target) readCAVariable() (err error) {
 		return nil
 	}
 	t.caText, err = base64.StdEncoding.DecodeString(text)
-	if err != nil || len(pemCertificates(t.caText)) == 0 {
+	if err != nil || len(PEMCertificates(t.caText)) == 0 {
 		return clierr.UsageError(
 			"%s: expected a Base64-encoded PEM certificate; to use a file, set MERIDIAN_CA_FILE", caVariable)
 	}
 	t.CA = t.caText
 	return nil
-}
-
-// ConnectionInfo returns what another host needs in order to call the session's region, except for an access key. The
-// endpoints are those of UpdatedEndpoints, or the target's own if the caller may not list the members.
-func (s *Session) ConnectionInfo(ctx context.Context) (*ReadyRegion, error) {
-	caller, info, err := s.CallerIdentity(ctx)
-	if err != nil {
-		return nil, err
-	}
-	t := s.Target
-	r := &ReadyRegion{ID: info.Region, Account: caller.AccountID, Endpoints: t.advertised(t.Endpoints...)}
-	trusted, err := t.caPEM()
-	if err != nil {
-		return nil, err
-	}
-	r.CA = trusted
-	endpoints, err := s.UpdatedEndpoints(ctx)
-	switch {
-	case err == nil:
-		r.Endpoints = endpoints
-		if r.CA, err = s.updatedCA(ctx, trusted); err != nil {
-			return nil, err
-		}
-	case !IsPermissionDenied(err):
-		return nil, err
-	case t.Login != nil:
-		s.WarnAlways("you lack meridian:DescribeCluster, so the output has the nodes and the CA of your file from " +
-			"meridian user login-settings, which may be out of date")
-	}
-	if t.caFile == "" || r.CA != trusted {
-		return r, nil
-	}
-	r.CAFile, err = filepath.Abs(t.caFile)
-	return r, err
 }

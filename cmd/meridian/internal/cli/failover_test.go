@@ -41,7 +41,7 @@ func TestSessionErrorsSayWhetherTheRegionIsUnreachable(t *testing.T) {
 
 func TestFailoverWithOnlyAnEndpointAsksForARegionsFile(t *testing.T) {
 	clitest.Isolate(t)
-	v := &APICommand{Flags: *newClientFlags()}
+	v := &APICommand{Flags: ClientFlags{Signature: "v3", Timeout: client.DefaultTimeout}}
 	_, err := v.NewFailover(t.Context(), sessionAt(t, "https://127.0.0.1:1"), "two")
 	if clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), "--regions") {
 		t.Errorf("got %v, want a usage error that suggests --regions", err)

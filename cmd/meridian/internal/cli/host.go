@@ -61,7 +61,7 @@ func listenerCA(api config.APIListener) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	found := pemCertificates(text)
+	found := PEMCertificates(text)
 	switch {
 	case len(found) == 0:
 		return nil, fmt.Errorf("%s contains no PEM certificate", path)
@@ -71,8 +71,8 @@ func listenerCA(api config.APIListener) ([]byte, error) {
 	return text, nil
 }
 
-// pemCertificates returns each certificate in text as PEM. It skips other blocks, such as a private key.
-func pemCertificates(text []byte) (all [][]byte) {
+// PEMCertificates returns each certificate in text as PEM. It skips other blocks, such as a private key.
+func PEMCertificates(text []byte) (all [][]byte) {
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type == "CERTIFICATE" {
 			all = append(all, pem.EncodeToMemory(block))
@@ -87,7 +87,7 @@ func ReadCertificates(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	found := pemCertificates(text)
+	found := PEMCertificates(text)
 	if len(found) == 0 {
 		return "", fmt.Errorf("%s contains no PEM certificate", path)
 	}
@@ -156,9 +156,9 @@ func (t *Target) useHost(h *hostNode) {
 	}
 }
 
-// advertised returns endpoints in the form in which other hosts use them: the local endpoint of this host's node is
+// Advertised returns endpoints in the form in which other hosts use them: the local endpoint of this host's node is
 // replaced by its outside address.
-func (t *Target) advertised(endpoints ...string) []string {
+func (t *Target) Advertised(endpoints ...string) []string {
 	endpoints = slices.Clone(endpoints)
 	for i, e := range endpoints {
 		if t.IsHostNode() && e == t.host.Endpoint() {
@@ -213,7 +213,7 @@ func (t *Target) hostOfEndpoints() *hostNode {
 	if h == nil || !slices.Contains(t.Endpoints, h.AdvertisedEndpoint()) {
 		return nil
 	}
-	if trusted := joinCAs(string(t.CA), ""); joinCAs(trusted, string(h.ca)) != trusted {
+	if trusted := JoinCAs(string(t.CA), ""); JoinCAs(trusted, string(h.ca)) != trusted {
 		return nil
 	}
 	return h

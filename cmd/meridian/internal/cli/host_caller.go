@@ -21,10 +21,10 @@ var (
 	cloudTokenPattern = regexp.MustCompile(`/(ack\.alibabacloud|eks\.amazonaws)\.com/`)
 )
 
-// checkHostCaller fails if the target signs with a root access key from this host's files, although the environment
+// CheckHostCaller fails if the target signs with a root access key from this host's files, although the environment
 // holds other credentials of Meridian. If a user's stored key replaces them, it warns once. Only a command's final
 // targets need the check: a lookup of endpoints as root does not change who acts.
-func (f *ClientFlags) checkHostCaller(t *Target, warn func(error)) error {
+func (f *ClientFlags) CheckHostCaller(t *Target, warn func(error)) error {
 	if t.hostCaller.region == "" {
 		return nil
 	}

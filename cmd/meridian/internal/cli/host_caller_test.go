@@ -9,7 +9,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clitest"
 )
 
-// checkCallerOnHost resolves a command's target on a node's host, and returns the result of checkHostCaller. settings
+// checkCallerOnHost resolves a command's target on a node's host, and returns the result of CheckHostCaller. settings
 // lists environment variables as NAME=VALUE, separated by spaces.
 func checkCallerOnHost(t *testing.T, settings string) error {
 	clitest.Isolate(t)
@@ -23,12 +23,12 @@ func checkCallerOnHost(t *testing.T, settings string) error {
 		name, value, _ := strings.Cut(pair, "=")
 		t.Setenv(name, value)
 	}
-	v := APICommand{Flags: *newClientFlags()}
-	target, err := v.resolveTarget(t.Context(), nil)
+	flags := newClientFlags()
+	target, err := newResolver(flags, nil).Own(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return v.Flags.checkHostCaller(target, func(err error) { t.Errorf("unexpected warning: %v", err) })
+	return flags.CheckHostCaller(target, func(err error) { t.Errorf("unexpected warning: %v", err) })
 }
 
 func TestHostDoesNotCallAsRootBesideMeridiansCredentials(t *testing.T) {

@@ -3,10 +3,7 @@ package cli
 import (
 	"errors"
 	"io/fs"
-	"slices"
 	"time"
-
-	"github.com/spf13/cobra"
 
 	"meridian/cluster/membership/authority"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -16,16 +13,10 @@ import (
 const NewRootAdvice = "Give every client the new root, and repeat meridian region pair or region trust with each " +
 	"region that calls this one"
 
-// repairsCertificates reports whether an operator needs the command in order to replace an expired CA.
-func repairsCertificates(c *cobra.Command) bool {
-	paths := []string{"meridian cluster authority import", "meridian cluster renew", "meridian cluster status"}
-	return slices.Contains(paths, c.CommandPath())
-}
-
-// pinExpiredHostCertificate lets the target reach this host's node although its API certificate, or a CA above it, has
+// PinExpiredHostCertificate lets the target reach this host's node although its API certificate, or a CA above it, has
 // expired. The target then trusts no CA, but only the certificate in the node's own file, so the server must still
 // prove that it has the node's private key. Other targets stay unchanged.
-func (t *Target) pinExpiredHostCertificate(p *cliout.Printer, now time.Time) error {
+func (t *Target) PinExpiredHostCertificate(p *cliout.Printer, now time.Time) error {
 	if !t.IsHostNode() || len(t.host.ca) == 0 {
 		return nil
 	}

@@ -86,13 +86,13 @@ func TestEndpointAndAccessKeyOnANodesHost(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			home := clitest.Isolate(t)
-			v := APICommand{Flags: *newClientFlags()}
+			flags := newClientFlags()
 			hostCA := writeHost(t)
-			v.Flags.Endpoints = strings.Fields(tc.endpoint)
+			flags.Endpoints = strings.Fields(tc.endpoint)
 			if tc.setUp != nil {
-				tc.setUp(t, home, &v.Flags)
+				tc.setUp(t, home, flags)
 			}
-			target, err := v.resolveTarget(t.Context(), nil)
+			target, err := newResolver(flags, nil).Own(t.Context())
 			if err != nil {
 				if !strings.Contains(err.Error(), tc.want) {
 					t.Errorf("%v; want %s", err, tc.want)

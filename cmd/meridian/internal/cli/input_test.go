@@ -3,7 +3,6 @@ package cli
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"fmt"
 	"net/http/httptest"
 	"net/url"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/client"
-	"meridian/cmd/meridian/internal/config"
 )
 
 // --context and --to-context accept a JSON object instead of NAME=VALUE. Any other text with "=" is read as one
@@ -83,19 +81,5 @@ func TestOnlyTheListenerThatWantsAClientCertificateIsCalledTheClusterListener(t 
 		if !strings.Contains(got, want) {
 			t.Errorf("%v: got %q, want %q", clientAuth, got, want)
 		}
-	}
-}
-
-func TestErrorsOfARegionsFileAreBounded(t *testing.T) {
-	_, err := ReadRegions(strings.NewReader("regions: ["+strings.Repeat("{},", 1000)+"]"), "r.yaml")
-	if got := strings.Count(fmt.Sprint(err), "id is missing"); got != config.MaxProblems {
-		t.Errorf("got %d errors, want %d", got, config.MaxProblems)
-	}
-}
-
-func TestLargeFileWithoutRegionsIsNotParsed(t *testing.T) {
-	_, err := ReadRegions(strings.NewReader(strings.Repeat("[", 1<<20)), "r.yaml")
-	if want := "r.yaml: the file lists no regions"; fmt.Sprint(err) != want {
-		t.Errorf("got %v, want %q", err, want)
 	}
 }

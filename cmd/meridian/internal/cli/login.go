@@ -2,18 +2,14 @@ package cli
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"meridian/cluster/api/client"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/signin"
 )
 
@@ -45,7 +41,7 @@ func CredentialsVariable() string {
 func LoginRegion(s *signin.Settings, id string) *ReadyRegion {
 	r := &ReadyRegion{ID: id, Account: s.Account, HostName: s.HostName}
 	for _, region := range s.Regions {
-		r.CA = joinCAs(r.CA, region.CA)
+		r.CA = JoinCAs(r.CA, region.CA)
 		if region.ID == id {
 			r.Endpoints = region.Endpoints
 		} else {
@@ -55,7 +51,7 @@ func LoginRegion(s *signin.Settings, id string) *ReadyRegion {
 	return r
 }
 
-func (t *Target) useSettings(s *signin.Settings, region string) {
+func (t *Target) UseSettings(s *signin.Settings, region string) {
 	r := LoginRegion(s, region)
 	t.Region = r.ID
 	t.Endpoints = r.Endpoints
@@ -71,49 +67,4 @@ func ErrLoginLacksRegion(s *signin.Settings, id string) error {
 		ids = append(ids, r.ID)
 	}
 	return clierr.Fail(clierr.ExitNotFound, fmt.Errorf("the login has no region %q, only %s", id, strings.Join(ids, " and ")))
-}
-
-// CheckLogin returns an error if the target's session, from any source, has ended, for a command that would otherwise
-// mistake that for an outage. It ignores other failures.
-func (s *Session) CheckLogin(ctx context.Context) error {
-	if !s.Target.UsesSessions() || s.Explain {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, optionalCheckTimeout)
-	defer cancel()
-	if _, _, err := s.CallerIdentity(ctx); clierr.ExitCode(err) == clierr.ExitDenied {
-		return err
-	}
-	return nil
-}
-
-// SignedIn is the result of exchanging a person's token.
-type SignedIn struct {
-	client.Session
-	Caller kms.Identity
-	Region string // the one that has responded
-}
-
-// ExchangeLoginToken exchanges a person's token in a region of the settings, or in its partner if that is unreachable.
-func ExchangeLoginToken(
-	ctx context.Context, p *cliout.Printer, s *signin.Settings, region, token string,
-) (*SignedIn, error) {
-	t := &Target{KeySource: keySourceProvider}
-	t.useSettings(s, region)
-	t.Workload = s.Workload(token)
-	session, err := (&Session{Printer: p}).withPair(t)
-	if err != nil {
-		return nil, err
-	}
-	defer session.Client.Close()
-	caller, info, err := session.CallerIdentity(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if s.HasRegion(info.Region) {
-		region = info.Region
-	}
-	result := &SignedIn{Caller: caller, Region: region}
-	result.Session, err = session.Conn.CurrentSession(ctx)
-	return result, session.ConvertError(err, info.Node)
 }

@@ -34,7 +34,7 @@ func (s *Session) UpdatedEndpoints(ctx context.Context) ([]string, error) {
 	endpoints := slices.Clone(s.Target.Endpoints)
 	switch {
 	case s.Target.IsHostNode():
-		return s.Probe().currentEndpoints(ctx)
+		return s.Target.CurrentEndpoints(ctx, s.Client.Probe())
 	case s.Explain, slices.ContainsFunc(endpoints, LacksTLS):
 		return endpoints, nil
 	}

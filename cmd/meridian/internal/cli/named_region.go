@@ -5,34 +5,11 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/kms"
 )
-
-// optionalCheckTimeout limits a check without which a command can go on, so that an outage delays it only briefly.
-const optionalCheckTimeout = 2 * time.Second
-
-// namedRegion returns the check of the target's region, or nil if the user has named none. This host's node and the dev
-// instance need no check, because their ids and endpoints come from the servers' own files.
-func (t *Target) namedRegion() *kms.NamedRegion {
-	isLocal := t.IsHostNode() || t.IsDev()
-	if t.Named == "" || isLocal && t.Known.ID == t.Named {
-		return nil
-	}
-	named := &kms.NamedRegion{
-		ID:                t.Named,
-		Source:            t.EndpointSource,
-		IsExclusive:       t.excludesPartner,
-		MayBeOtherService: t.File != nil || t.Partner != nil, // the settings name it, and a proxy may drop its header
-	}
-	if len(t.PartnerEndpoints) > 0 {
-		named.Failover = t.Partner.ID
-	}
-	return named
-}
 
 // regionalCommands act on a region's own nodes, state or logs, in which its partner cannot stand in.
 var regionalCommands = []string{"audit", "backup", "bench", "cluster", "recover", "region", "seal", "status"}
@@ -52,7 +29,7 @@ func checksResponsesOnly(c *cobra.Command, t *Target) bool {
 // checkNamedRegion fails if another region responds. It lets an outage pass, so that the command can report it or fail
 // over. The client then repeats the check before its first write.
 func (s *Session) checkNamedRegion(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, optionalCheckTimeout)
+	ctx, cancel := context.WithTimeout(ctx, OptionalCheckTimeout)
 	defer cancel()
 	responder, err := s.CheckRegion(ctx)
 	if errors.Is(err, kms.ErrWrongRegion) {

@@ -2,19 +2,11 @@ package cli
 
 import (
 	"bytes"
-	"crypto/x509"
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
-	"time"
 
-	"github.com/spf13/cobra"
-
-	"meridian/cluster/api/client"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/kms"
 )
 
 // PartnerRegion describes the region that another one is paired with. It takes the other region's access key.
@@ -33,16 +25,16 @@ func (p *PartnerRegion) validate(region string) error {
 		return errors.New("partner: id must name another region")
 	case len(p.Endpoints) == 0:
 		return errors.New("partner: endpoints are missing")
-	case p.CA != "" && len(pemCertificates([]byte(p.CA))) == 0:
+	case p.CA != "" && len(PEMCertificates([]byte(p.CA))) == 0:
 		return errors.New("partner: ca contains no PEM certificate")
 	}
 	return nil
 }
 
-// joinCAs returns the PEM certificates of two regions, each once.
-func joinCAs(own, partner string) string {
+// JoinCAs returns the PEM certificates of two regions, each once.
+func JoinCAs(own, partner string) string {
 	joined := []byte(own)
-	for _, certificate := range pemCertificates([]byte(partner)) {
+	for _, certificate := range PEMCertificates([]byte(partner)) {
 		if bytes.Contains(joined, certificate) {
 			continue
 		}
@@ -83,99 +75,16 @@ func (t *Target) IsInPair(region string) bool {
 	return t.Partner != nil && (region == t.Region || region == t.Partner.ID)
 }
 
-// partnerTarget returns a target in which t and its partner have changed places. It keeps t's credentials.
-func (t *Target) partnerTarget() *Target {
+// PartnerTarget returns a target in which t and its partner have changed places. It keeps t's credentials.
+func (t *Target) PartnerTarget() *Target {
 	other := &Target{Config: t.Config, EndpointSource: t.EndpointSource, locatedBy: t.locatedBy}
-	other.copyCredentials(t)
+	other.CopyCredentials(t)
 	other.Partner = &PartnerRegion{ID: t.Region, Endpoints: t.Endpoints}
 	other.Region = t.Partner.ID
 	other.Endpoints = t.Partner.Endpoints
-	other.CA = []byte(joinCAs(string(t.CA), t.Partner.CA))
+	other.CA = []byte(JoinCAs(string(t.CA), t.Partner.CA))
 	other.MinIndex = 0
 	return other
-}
-
-// newPair returns the connection of s with its region's partner. It reaches the partner only if the target names it.
-func (s *Session) newPair() (*kms.Pair, error) {
-	pair := &kms.Pair{Warn: s.WarnAlways}
-	t := s.Target
-	if t.Partner == nil || len(t.PartnerEndpoints) > 0 { // the latter fails over by itself
-		return pair, nil
-	}
-	conn, err := client.New(t.partnerTarget().Config)
-	if err != nil {
-		return nil, clierr.UsageError("the partner %s: %w", t.Partner.ID, err)
-	}
-	convert := s.ConvertError
-	s.ConvertError = func(err error, node string) error {
-		if isSilent(err) {
-			return fmt.Errorf("%w. To call its partner instead, pass --region %s", convert(err, node), t.Partner.ID)
-		}
-		return convert(err, node)
-	}
-	pair.Own = kms.PairRegion{ID: t.Region, Conn: s.Conn, ConvertError: s.ConvertError}
-	pair.Partner = kms.PairRegion{ID: t.Partner.ID, Conn: conn, ConvertError: func(err error, node string) error {
-		if isSilent(err) {
-			return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf("region %s is unreachable (%w). If it is lost, run "+
-				"meridian region takeover --lost %[1]s. See %[3]s", t.Partner.ID, err, protocol.LostRegionPage))
-		}
-		return convert(err, node)
-	}}
-	return pair, nil
-}
-
-// isSilent reports whether no node of a region has responded to a call, and the call has had no effect.
-func isSilent(err error) bool {
-	hasResponded := errors.As(err, new(*client.Error)) || errors.As(err, new(x509.CertificateInvalidError))
-	return errors.Is(err, client.ErrUnreachable) && !hasResponded && !errors.Is(err, client.ErrOutcomeUnknown)
-}
-
-// staysInRegion reports whether a flag confines a command's changes to the region that it calls.
-func staysInRegion(c *cobra.Command) bool {
-	return slices.ContainsFunc([]string{"here", "local"}, func(name string) bool {
-		flag := c.Flags().Lookup(name)
-		return flag != nil && flag.Value.String() == "true"
-	})
-}
-
-const failsOverAnnotation = "meridian-fails-over"
-
-// FailOverToPartner marks a command that only makes cryptographic calls. Its session turns to the target's partner while
-// the region is unreachable. Other commands must not, because they would show or check the wrong region's state.
-func FailOverToPartner(c *cobra.Command) {
-	if c.Annotations == nil {
-		c.Annotations = map[string]string{}
-	}
-	c.Annotations[failsOverAnnotation] = ""
-}
-
-// failsOver reports whether a command uses the partner. --failover names the second region itself.
-func failsOver(c *cobra.Command) bool {
-	_, isMarked := c.Annotations[failsOverAnnotation]
-	return isMarked && !c.Flags().Changed("failover")
-}
-
-// withPair is like WithTarget, with a client that fails over to t's partner, if it has one. Sessions that are derived
-// from the result's Target do not.
-func (s *Session) withPair(t *Target) (*Session, error) {
-	if t.Partner == nil {
-		return s.WithTarget(t)
-	}
-	var paired *Session
-	both := *t
-	both.PartnerEndpoints = t.Partner.Endpoints
-	both.CA = t.partnerTarget().CA
-	both.OnOutage = func(err error) { paired.OnOutage(err) }
-	paired, err := s.WithTarget(&both)
-	if err != nil {
-		return nil, err
-	}
-	paired.Target = t
-	paired.OnOutage = func(error) {
-		s.Warn("Warning: region %s is unreachable, so the command calls its partner %s. See %s",
-			t.Region, t.Partner.ID, protocol.LostRegionPage)
-	}
-	return paired, nil
 }
 
 // UnusedRegions returns the other regions of the target's file, to which its session never fails over.
@@ -187,17 +96,4 @@ func (t *Target) UnusedRegions() (ids []string) {
 		ids = append(ids, r.ID)
 	}
 	return slices.DeleteFunc(ids, func(id string) bool { return id == t.Known.ID || t.IsInPair(id) })
-}
-
-// failoverCallError is CallError for a call that failed in both regions of a pair. The exit code is that of the error
-// to which err unwraps.
-func failoverCallError(err *client.FailoverError, node, keySource string, now time.Time) error {
-	second := CallError(err.Second, node, keySource, now)
-	code := clierr.ExitCode(second)
-	if errors.Is(err, client.ErrUnreachable) {
-		code = clierr.ExitUnavailable
-	}
-	text := fmt.Sprintf("the region is unreachable (%v), and its partner also failed: %v. See %s",
-		err.First, second, protocol.LostRegionPage)
-	return clierr.Fail(code, &explainedError{strings.ReplaceAll(text, "\n", "; "), err})
 }

@@ -16,62 +16,39 @@ import (
 func (r *ReadyRegion) Descriptor() (*kms.RegionDescriptor, error) {
 	var t Target
 	t.useRegion(r, "")
-	ca, err := t.caPEM()
+	ca, err := t.TrustedCAs()
 	key := kms.Credentials{AccessKeyID: r.AccessKeyID, AccessKeySecret: r.AccessKeySecret}
 	d := kms.RegionDescriptor{ID: r.ID, Endpoints: t.Endpoints, TransportKey: r.TransportKey, CA: ca, Credentials: key}
 	return &d, err
 }
 
-// RegionDescriptor asks the session's region for its descriptor. The result has only TLS endpoints and no access key.
-// Its CA is the one that this session trusts, unless the region has replaced that.
-func (s *Session) RegionDescriptor(ctx context.Context) (*kms.RegionDescriptor, error) {
-	key, _, err := s.GetTransportKey(ctx)
-	if err != nil {
-		return nil, err
-	}
-	endpoints, err := s.currentEndpoints(ctx)
-	if err != nil {
-		return nil, err
-	}
-	ca, err := s.Target.caPEM()
-	if err == nil {
-		ca, err = s.updatedCA(ctx, ca)
-	}
-	return &kms.RegionDescriptor{
-		ID:           key.RegionID,
-		Endpoints:    slices.DeleteFunc(endpoints, LacksTLS),
-		TransportKey: key.Fingerprint,
-		CA:           ca,
-	}, err
-}
-
 // LacksTLS reports whether an endpoint is not an https URL, so that its server cannot be authenticated.
 func LacksTLS(endpoint string) bool { return !strings.HasPrefix(endpoint, "https://") }
 
-// caPEM returns the CA certificates that are trusted for the target. An explicit CA file takes precedence over the
+// TrustedCAs returns the CA certificates that are trusted for the target. An explicit CA file takes precedence over the
 // host's CA. The receiver is a copy, so the caller's target is not modified.
-func (t Target) caPEM() (string, error) {
+func (t Target) TrustedCAs() (string, error) {
 	if err := t.readCA(); err != nil {
 		return "", err
 	}
-	found := pemCertificates(t.CA)
-	if len(found) == 0 && (t.caFile != "" || len(t.CA) > 0) {
+	found := PEMCertificates(t.CA)
+	if len(found) == 0 && (t.CAFile != "" || len(t.CA) > 0) {
 		return "", clierr.UsageError("the CA contains no PEM certificate")
 	}
 	return string(bytes.Join(found, nil)), nil
 }
 
-// currentEndpoints returns the endpoint that responded last, which may be a load balancer, followed by the TLS
+// CurrentEndpoints returns the endpoint that responded last, which may be a load balancer, followed by the TLS
 // endpoints of the region's members. If some member's endpoint is unknown, the list starts with all of the target's
 // endpoints instead.
-func (s *Session) currentEndpoints(ctx context.Context) ([]string, error) {
-	members, err := s.Members(ctx)
+func (t *Target) CurrentEndpoints(ctx context.Context, c *kms.Client) ([]string, error) {
+	members, err := c.Members(ctx)
 	if err != nil {
 		return nil, err
 	}
-	endpoints := s.Target.advertised(s.Conn.Endpoint())
+	endpoints := t.Advertised(c.Conn.Endpoint())
 	if slices.ContainsFunc(members.Nodes, func(m kms.Member) bool { return m.Endpoint == "" }) {
-		endpoints = s.Target.advertised(s.Target.Endpoints...)
+		endpoints = t.Advertised(t.Endpoints...)
 	}
 	for _, m := range members.Nodes {
 		if !LacksTLS(m.Endpoint) && !slices.Contains(endpoints, m.Endpoint) {

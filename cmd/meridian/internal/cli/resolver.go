@@ -7,37 +7,40 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 )
 
-// resolver turns flags, variables and files into the target for each region that a command calls. locate decides
+// Resolver turns flags, variables and files into the target for each region that a command calls. Locate decides
 // where, and findCredentials as whom. docs/reference/credentials.md lists the sources in their order.
-type resolver struct {
+type Resolver struct {
 	*ClientFlags
-	in        io.Reader // for a secret
-	isOffline bool      // no request may be sent, as under --explain-api
+	In        io.Reader // for a secret
+	IsOffline bool      // no request may be sent, as under --explain-api
+	// Connect returns a client for the resolver's own calls. Its errors have exit codes.
+	Connect func(*Target) (*kms.Client, error)
 }
 
-// regionUse says why a command calls another region. That decides whose access key it uses there.
-type regionUse int
+// RegionUse says why a command calls another region. That decides whose access key it uses there.
+type RegionUse int
 
 const (
-	// asDestination prefers the identity that the flags name. If the region does not know it, or if the flags name
+	// AsDestination prefers the identity that the flags name. If the region does not know it, or if the flags name
 	// none, the region's own access key is used, from a regions file or this host.
-	asDestination regionUse = iota
-	// asCaller never replaces the identity that the flags name.
-	asCaller
-	// asFailover does not call the command's own region, which may be down.
-	asFailover
+	AsDestination RegionUse = iota
+	// AsCaller never replaces the identity that the flags name.
+	AsCaller
+	// AsFailover does not call the command's own region, which may be down.
+	AsFailover
 )
 
-// resolveTarget returns the target for the command's own region. It may read a secret from in, and send requests to
+// Own returns the target for the command's own region. It may read a secret from r.In, and send requests to
 // look up a trusted region or to test an access key on the dev instance.
-func (v *APICommand) resolveTarget(ctx context.Context, in io.Reader) (*Target, error) {
-	v.Flags.Region = cmp.Or(v.Flags.Region, Getenv(RegionVariable))
-	r := resolver{ClientFlags: &v.Flags, in: in, isOffline: v.Explain}
-	t, err := r.locate(r.Region)
+func (r Resolver) Own(ctx context.Context) (*Target, error) {
+	r.Region = cmp.Or(r.Region, Getenv(RegionVariable))
+	t, err := r.Locate(r.Region)
 	switch {
 	case err != nil:
 	case t.IsHostNode() && r.Region != "" && r.Region != t.Known.ID:
@@ -53,35 +56,35 @@ func (v *APICommand) resolveTarget(ctx context.Context, in io.Reader) (*Target, 
 }
 
 // addCredentials gives a located target its credentials.
-func (r resolver) addCredentials(ctx context.Context, t *Target) error {
-	switch err := r.findCredentials(t, r.in); {
+func (r Resolver) addCredentials(ctx context.Context, t *Target) error {
+	switch err := r.findCredentials(t, r.In); {
 	case errors.Is(err, ErrNoAccessKey) && t.File != nil:
 		return clierr.UsageError("%w for region %s: set access_key_id and access_key_secret in the regions file, set "+
 			"ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, or run meridian login", err, t.ID())
 	case errors.Is(err, ErrNoAccessKey):
 		return clierr.UsageError("%w: set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, or "+
 			"pass --access-key-id and --access-key-secret-file, or --profile, or run meridian login", err)
-	case err != nil, r.isOffline:
+	case err != nil, r.IsOffline:
 		return err
 	}
-	return r.preferExplicitKey(ctx, t, r.in)
+	return r.preferExplicitKey(ctx, t)
 }
 
 // forOtherRegion returns a resolver without the flags that belong to one region: an identity, a CA and an index.
-func (r resolver) forOtherRegion() resolver {
+func (r Resolver) forOtherRegion() Resolver {
 	r.ClientFlags = &ClientFlags{Signature: r.Signature, Timeout: r.Timeout, consistency: r.consistency}
 	return r
 }
 
-// other returns the target for a further region of a command whose own target is own. An empty id stands for own.
-func (r resolver) other(ctx context.Context, own *Target, id string, use regionUse) (t *Target, err error) {
+// Other returns the target for a further region of a command whose own target is own. An empty id stands for own.
+func (r Resolver) Other(ctx context.Context, own *Target, id string, use RegionUse) (t *Target, err error) {
 	isPartner := own.Partner != nil && own.Partner.ID == id
-	prefersPartner := use == asFailover || r.hasKeyFlags() || !own.File.lists(id)
+	prefersPartner := use == AsFailover || r.hasKeyFlags() || !own.File.lists(id)
 	switch {
 	case id == "" || id == own.ID():
 		return new(*own), nil
 	case isPartner && prefersPartner:
-		return own.partnerTarget(), nil
+		return own.PartnerTarget(), nil
 	case own.File != nil:
 		t, err = r.otherInFile(ctx, own, id, use)
 	default:
@@ -90,8 +93,8 @@ func (r resolver) other(ctx context.Context, own *Target, id string, use regionU
 	switch {
 	case t == nil || !r.hasKeyFlags():
 		return t, err
-	case errors.Is(err, ErrNoAccessKey), err == nil && use == asCaller:
-		t.copyCredentials(own)
+	case errors.Is(err, ErrNoAccessKey), err == nil && use == AsCaller:
+		t.CopyCredentials(own)
 		return t, nil
 	case err == nil:
 		r.preferNamedKey(ctx, t, own)
@@ -99,8 +102,35 @@ func (r resolver) other(ctx context.Context, own *Target, id string, use regionU
 	return t, err
 }
 
+// Transfer returns the targets that decrypt in one region and encrypt in another. The source is the region of --region,
+// --endpoint or a named login, or else sourceID, from a ciphertext's header.
+func (r Resolver) Transfer(
+	ctx context.Context, own Target, sourceID, toID string,
+) (source, destination *Target, err error) {
+	isUnlisted := own.File != nil && !slices.Contains(own.UnusedRegions(), sourceID) && !own.IsInPair(sourceID)
+	leavesNamedLogin := Getenv(LoginVariable) != "" && own.locatedBy != nil && !own.IsInPair(sourceID)
+	if r.Region != "" || len(r.Endpoints) > 0 || isUnlisted || leavesNamedLogin {
+		sourceID = ""
+	}
+	if r.Region == "" {
+		if err := r.prepareHome(ctx, &own, []string{sourceID, toID}); err != nil {
+			return nil, nil, err
+		}
+	}
+	source, err = r.Other(ctx, &own, sourceID, AsCaller)
+	if err != nil {
+		return nil, nil, err
+	}
+	destination, err = r.Other(ctx, &own, toID, AsDestination)
+	if err != nil {
+		return nil, nil, err
+	}
+	destination.Named = toID
+	return source, destination, nil
+}
+
 // otherInFile returns the target for a region of the regions file or the dev instance from which own comes.
-func (r resolver) otherInFile(ctx context.Context, own *Target, id string, use regionUse) (*Target, error) {
+func (r Resolver) otherInFile(ctx context.Context, own *Target, id string, use RegionUse) (*Target, error) {
 	other := r.forOtherRegion()
 	t, err := other.baseTarget()
 	if err != nil {
@@ -109,19 +139,19 @@ func (r resolver) otherInFile(ctx context.Context, own *Target, id string, use r
 	if err := t.useRegionOfFile(own.File, id, own.File.name()); err != nil {
 		return nil, err
 	}
-	if use != asFailover || t.caFile == "" && len(t.CA) == 0 {
-		t.caFile = cmp.Or(r.ca, t.caFile)
+	if use != AsFailover || t.CAFile == "" && len(t.CA) == 0 {
+		t.CAFile = cmp.Or(r.ca, t.CAFile)
 	}
-	lacksKey := t.AccessKeyID == "" && use != asFailover && own.KeySource != "" && own.Login == nil
+	lacksKey := t.AccessKeyID == "" && use != AsFailover && own.KeySource != "" && own.Login == nil
 	if lacksKey {
-		t.copyCredentials(own)
+		t.CopyCredentials(own)
 		return t, t.readCA()
 	}
 	return t, other.addCredentials(ctx, t)
 }
 
 // otherByID returns the target for a region that a login describes, or that the command's own region trusts.
-func (r resolver) otherByID(ctx context.Context, own *Target, id string, use regionUse) (*Target, error) {
+func (r Resolver) otherByID(ctx context.Context, own *Target, id string, use RegionUse) (*Target, error) {
 	other := r.forOtherRegion()
 	if own.hasLogin() {
 		t, err := other.baseTarget()
@@ -136,23 +166,23 @@ func (r resolver) otherByID(ctx context.Context, own *Target, id string, use reg
 			return t, other.addKnownKeyOrLogin(ctx, t)
 		}
 	}
-	if use == asFailover {
+	if use == AsFailover {
 		return r.failoverFromHost(own, id)
 	}
 	return other.throughTrust(ctx, *cmp.Or(own.home, own), id)
 }
 
 // preferNamedKey signs for another region with the identity that the flags name, or says why it does not.
-func (r resolver) preferNamedKey(ctx context.Context, t, own *Target) {
+func (r Resolver) preferNamedKey(ctx context.Context, t, own *Target) {
 	if t.AccessKeyID == own.AccessKeyID {
 		return
 	}
 	named := *t
-	named.copyCredentials(own)
-	if !r.isOffline {
-		ctx, cancel := context.WithTimeout(ctx, optionalCheckTimeout)
+	named.CopyCredentials(own)
+	if !r.IsOffline {
+		ctx, cancel := context.WithTimeout(ctx, OptionalCheckTimeout)
 		defer cancel()
-		if err := named.checkAccessKeyKnown(ctx); err != nil {
+		if err := r.checkAccessKeyKnown(ctx, &named); err != nil {
 			warnOnStderr(fmt.Errorf("calling %s with the credentials from %s: %w", t.ID(), t.KeySource, err))
 			return
 		}
@@ -162,11 +192,11 @@ func (r resolver) preferNamedKey(ctx context.Context, t, own *Target) {
 
 // addKnownKeyOrLogin is addCredentials for a target from a login, in a command that calls several deployments.
 // The environment holds only one access key, so the login signs wherever that key is unknown.
-func (r resolver) addKnownKeyOrLogin(ctx context.Context, t *Target) error {
-	if err := r.addCredentials(ctx, t); err != nil || t.KeySource != keySourceEnv || r.isOffline {
+func (r Resolver) addKnownKeyOrLogin(ctx context.Context, t *Target) error {
+	if err := r.addCredentials(ctx, t); err != nil || t.KeySource != KeySourceEnv || r.IsOffline {
 		return err
 	}
-	if err := t.checkAccessKeyKnown(ctx); err != nil {
+	if err := r.checkAccessKeyKnown(ctx, t); err != nil {
 		warnOnStderr(fmt.Errorf("calling %s with your login: %w", t.ID(), err))
 		t.signWithLogin(t.locatedBy)
 	}
@@ -175,32 +205,31 @@ func (r resolver) addKnownKeyOrLogin(ctx context.Context, t *Target) error {
 
 // Targets returns the targets for a command that names all its regions, and has no flags for an identity. Unless they
 // come from a file, it asks each region for its current endpoints.
-func (f *ClientFlags) Targets(ctx context.Context, in io.Reader, ids ...string) ([]*Target, error) {
-	r := resolver{ClientFlags: f, in: in}
+func (r Resolver) Targets(ctx context.Context, ids ...string) ([]*Target, error) {
 	start, err := r.startingPoint(ctx, ids)
 	if err != nil {
 		return nil, err
 	}
 	targets := make([]*Target, len(ids))
 	for i, id := range ids {
-		targets[i], err = r.other(ctx, start, id, asDestination)
+		targets[i], err = r.Other(ctx, start, id, AsDestination)
 		if err == nil {
-			err = f.checkHostCaller(targets[i], warnOnStderr)
+			err = r.CheckHostCaller(targets[i], warnOnStderr)
 		}
 		if err == nil && start.File == nil {
-			err = targets[i].refreshEndpoints(ctx)
+			err = r.refreshEndpoints(ctx, targets[i])
 		}
 		if err != nil {
 			return nil, err
 		}
-		targets[i].warnIfLeavingDev(warnOnStderr)
+		targets[i].WarnIfLeavingDev(warnOnStderr)
 	}
 	return targets, nil
 }
 
 // startingPoint returns the target from which Targets looks up the named regions. It need not be one of them.
-func (r resolver) startingPoint(ctx context.Context, ids []string) (*Target, error) {
-	start, err := r.locate(firstWithLogin(ids))
+func (r Resolver) startingPoint(ctx context.Context, ids []string) (*Target, error) {
+	start, err := r.Locate(firstWithLogin(ids))
 	if err != nil {
 		return nil, err
 	}
@@ -223,20 +252,20 @@ func (r resolver) startingPoint(ctx context.Context, ids []string) (*Target, err
 
 // refreshEndpoints replaces the endpoints with the region's current ones. If that request fails, the known endpoints
 // stay, and the command will wait for the region or report the problem.
-func (t *Target) refreshEndpoints(ctx context.Context) error {
-	s, err := new(Session).WithTarget(t)
+func (r Resolver) refreshEndpoints(ctx context.Context, t *Target) error {
+	c, err := r.Connect(t)
 	if err != nil {
 		return err
 	}
-	defer s.Client.Close()
-	if current, err := s.Probe().currentEndpoints(ctx); err == nil {
+	defer c.Close()
+	if current, err := t.CurrentEndpoints(ctx, c.Probe()); err == nil {
 		t.Endpoints = current
 	}
 	return nil
 }
 
-// copyCredentials gives t the credentials of another target.
-func (t *Target) copyCredentials(other *Target) {
+// CopyCredentials gives t the credentials of another target.
+func (t *Target) CopyCredentials(other *Target) {
 	t.useAccessKey(other.AccessKeyID, slices.Clone(other.Secret), other.KeySource)
 	t.Workload = other.Workload
 	t.Session = other.Session
@@ -245,3 +274,6 @@ func (t *Target) copyCredentials(other *Target) {
 	t.isKeyNamed = other.isKeyNamed
 	t.hostCaller = other.hostCaller
 }
+
+// OptionalCheckTimeout limits a check without which a command can go on, so that an outage delays it only briefly.
+const OptionalCheckTimeout = 2 * time.Second

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 	"meridian/store/bounded"
@@ -80,4 +81,46 @@ func savedTrust(home string, ids []string, outage error) (*kms.Trust, error) {
 		trust.Trusted = append(trust.Trusted, d)
 	}
 	return trust, nil
+}
+
+// failoverFromHost returns the target for the region of this host's node, or for a region that `meridian region trust`
+// saved on this host.
+func (r Resolver) failoverFromHost(own *Target, id string) (*Target, error) {
+	h, err := loadHostNode()
+	if err != nil {
+		return nil, err
+	}
+	if h == nil {
+		return nil, clierr.UsageError("the region's endpoints are unknown, because this host has no node: " +
+			"describe both regions in a file, and pass it with --regions in place of the endpoint")
+	}
+	f := r.forOtherRegion()
+	home, err := f.baseTarget()
+	if err != nil {
+		return nil, err
+	}
+	home.useHost(h)
+	if id == h.Region.ID {
+		return home, f.findCredentials(home, r.In)
+	}
+	d, err := readSavedRegion(h.Region.ID, id)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
+			"this host has not saved the endpoints of that region, so it cannot find them while %s is down. "+
+				"Check the id with meridian region list, then pass --regions, or run this here with a HOST in that "+
+				"region, even if it is already trusted: %s. The user that it creates cannot decrypt, so call with "+
+				"the access key of a user that both regions have", h.Region.ID, CreateUserCommand))
+	}
+	if err != nil {
+		return nil, hostError(err)
+	}
+	saved := &kms.Trust{Trusted: []kms.RegionDescriptor{d}, ResponseInfo: kms.ResponseInfo{Region: h.Region.ID}}
+	t, err := f.trustedTarget(home, saved, id, r.In)
+	isCallersOwn := r.hasExplicitKey() || own.Session != nil
+	if err == nil && isCallersOwn && own.AccessKeyID != t.AccessKeyID {
+		// The stored access key is not the caller's. With root's, a dry run would pass although the region lacks the
+		// caller's user.
+		t.CopyCredentials(own)
+	}
+	return t, err
 }

@@ -188,7 +188,7 @@ func TestPrecedenceOfEndpointAndCredentialSources(t *testing.T) {
 				s.setUp(l)
 				names = append(names, s.name)
 			}
-			result := l.describe((&APICommand{Flags: *l.ClientFlags}).resolveTarget(t.Context(), nil))
+			result := l.describe(newResolver(new(*l.ClientFlags), nil).Own(t.Context()))
 			line := fmt.Sprintf("%-62s %s\n", strings.Join(names, ", "), result)
 			results += line
 			if !*updateSources && !strings.Contains("\n"+string(recorded), "\n"+line) {

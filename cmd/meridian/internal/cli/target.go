@@ -15,6 +15,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/signin"
 )
 
@@ -35,11 +36,11 @@ type ClientFlags struct {
 	consistency string
 	minIndex    uint64
 
-	warnedRegions []string // those of which checkHostCaller has warned
+	warnedRegions []string // those of which CheckHostCaller has warned
 }
 
-// addTo declares the flags on a command and its subcommands. timeout is the default of --timeout.
-func (f *ClientFlags) addTo(c *cobra.Command, timeout time.Duration) {
+// AddTo declares the flags on a command and its subcommands. timeout is the default of --timeout.
+func (f *ClientFlags) AddTo(c *cobra.Command, timeout time.Duration) {
 	p := c.PersistentFlags()
 	p.StringSliceVar(&f.Endpoints, "endpoint", nil,
 		"`URL` of a node, or of several nodes in one region (MERIDIAN_ENDPOINT)")
@@ -59,36 +60,34 @@ func (f *ClientFlags) addTo(c *cobra.Command, timeout time.Duration) {
 		"read consistency `LEVEL`: default (reads reflect all acknowledged writes) or linearizable")
 	p.Uint64Var(&f.minIndex, "min-index", 0, "minimum `INDEX` that reads must reflect, taken from an earlier response")
 	p.DurationVar(&f.Timeout, "timeout", timeout, "timeout for each attempt on a node")
-	CompleteFlag(c, "signature", []string{"v3", "v1", "v1-sha256"})
-	CompleteFlag(c, "consistency", []string{"default", "linearizable"})
 }
 
 // Target is the client configuration for one region, together with where its parts came from.
 type Target struct {
 	client.Config
-	Named          string           // the region that the user has named, which the server must confirm; may be empty
-	EndpointSource string           // where the endpoints came from
-	KeySource      string           // where the access key or the token came from, for error messages
-	Login          *signin.Settings // set if the session comes from a login
-	LoginName      string           // of that login
-	Known          *ReadyRegion     // the region's description, or nil if only its endpoints are known
-	File           *ReadyFile       // the file that Known came from; nil for this host's node
-	Partner        *PartnerRegion   // the region that is paired with Config.Region, if the environment or File names it
+	Named           string           // the region that the user has named, which the server must confirm; may be empty
+	EndpointSource  string           // where the endpoints came from
+	KeySource       string           // where the access key or the token came from, for error messages
+	Login           *signin.Settings // set if the session comes from a login
+	LoginName       string           // of that login
+	Known           *ReadyRegion     // the region's description, or nil if only its endpoints are known
+	File            *ReadyFile       // the file that Known came from; nil for this host's node
+	Partner         *PartnerRegion   // the region that is paired with Config.Region, if the environment or File names it
+	CAFile          string           // the PEM file that CA is read from, if any
+	ExcludesPartner bool             // the partner may not stand in for the named region
 
-	caFile string    // the PEM file that CA is read from, if any
-	caText []byte    // the PEM from caVariable, which is trusted in addition to caFile
+	caText []byte    // the PEM from caVariable, which is trusted in addition to CAFile
 	host   *hostNode // set if the target is this host's node
 	home   *Target   // the trusting region through which this one was found, if any
 
-	locatedBy       *signin.Login // set if the endpoints come from a login
-	isKeyNamed      bool          // a flag has named the access key or its profile
-	excludesPartner bool          // the partner may not stand in for the named region
-	hostCaller      hostCaller    // set if the access key comes from this host's files
+	locatedBy  *signin.Login // set if the endpoints come from a login
+	isKeyNamed bool          // a flag has named the access key or its profile
+	hostCaller hostCaller    // set if the access key comes from this host's files
 }
 
 // baseTarget validates the flags for signature, consistency and timeout, and returns a target with only those settings.
 func (f *ClientFlags) baseTarget() (*Target, error) {
-	t := &Target{Config: client.Config{Timeout: f.Timeout, MinIndex: f.minIndex}, caFile: f.ca}
+	t := &Target{Config: client.Config{Timeout: f.Timeout, MinIndex: f.minIndex}, CAFile: f.ca}
 	var ok bool
 	t.Signature, ok = f.Scheme()
 	if !ok {
@@ -115,9 +114,9 @@ func (t *Target) ID() string {
 	return cmp.Or(t.Region, t.Named)
 }
 
-// locate returns the target with its endpoints. The caller still has to find its credentials. loginRegion selects among
+// Locate returns the target with its endpoints. The caller still has to find its credentials. loginRegion selects among
 // the logins.
-func (f *ClientFlags) locate(loginRegion string) (*Target, error) {
+func (f *ClientFlags) Locate(loginRegion string) (*Target, error) {
 	t, err := f.baseTarget()
 	if err != nil {
 		return nil, err
@@ -158,7 +157,7 @@ func (f *ClientFlags) findEndpoint(t *Target, loginRegion string) error {
 		t.Endpoints = config.SplitList(firstEnv("MERIDIAN_ENDPOINT"))
 		t.EndpointSource = "MERIDIAN_ENDPOINT"
 	}
-	t.caFile = cmp.Or(t.caFile, firstEnv("MERIDIAN_CA_FILE"))
+	t.CAFile = cmp.Or(t.CAFile, firstEnv("MERIDIAN_CA_FILE"))
 	if len(t.Endpoints) == 0 {
 		if isUsed, err := f.useLoginRegion(t, loginRegion); isUsed || err != nil {
 			return err
@@ -185,7 +184,7 @@ func (f *ClientFlags) findEndpoint(t *Target, loginRegion string) error {
 	}
 	if f.hasOnlyAWSSettings(t) {
 		if t.Known != nil {
-			t.caFile = f.ca
+			t.CAFile = f.ca
 			return t.useRegionOfFile(dev, cmp.Or(f.Region, t.Known.ID), dev.name())
 		}
 		if h := t.hostOfEndpoints(); h != nil && !f.hasExplicitKey() {
@@ -197,7 +196,7 @@ func (f *ClientFlags) findEndpoint(t *Target, loginRegion string) error {
 	}
 	// "meridian dev env" exports only one region's endpoints.
 	if t.Known != nil && len(f.Endpoints) == 0 && f.Region != "" && !isInPair && t.Known.ID != f.Region {
-		t.caFile = f.ca // each region has its own CA
+		t.CAFile = f.ca // each region has its own CA
 		return t.useRegionOfFile(dev, f.Region, dev.name())
 	}
 	if t.Partner != nil && f.Region != "" && !isInPair { // the variables describe another pair
@@ -266,14 +265,14 @@ func redactEndpoint(u *url.URL, typed string) string {
 
 // readCA sets t.CA from the target's CA file, if it has one, plus the certificates from caVariable.
 func (t *Target) readCA() error {
-	if t.caFile == "" {
+	if t.CAFile == "" {
 		return nil
 	}
-	pem, err := readCAFile(t.caFile)
-	if errors.Is(err, fs.ErrNotExist) && t.caFile == firstEnv("MERIDIAN_CA_FILE") {
+	pem, err := readCAFile(t.CAFile)
+	if errors.Is(err, fs.ErrNotExist) && t.CAFile == firstEnv("MERIDIAN_CA_FILE") {
 		return clierr.UsageError("MERIDIAN_CA_FILE points to a file that does not exist: %s. "+
 			"If \"meridian dev env\" set it, the dev instance has restarted since then: eval its output again",
-			t.caFile)
+			t.CAFile)
 	}
 	if err != nil {
 		return clierr.UsageError("CA: %w", err)
@@ -297,3 +296,22 @@ func firstEnv(names ...string) string {
 
 // Getenv returns the value of an environment variable without the blanks and line breaks at its end.
 func Getenv(name string) string { return config.TrimVariable(os.Getenv(name)) }
+
+// NamedRegion returns the check of the target's region, or nil if the user has named none. This host's node and the dev
+// instance need no check, because their ids and endpoints come from the servers' own files.
+func (t *Target) NamedRegion() *kms.NamedRegion {
+	isLocal := t.IsHostNode() || t.IsDev()
+	if t.Named == "" || isLocal && t.Known.ID == t.Named {
+		return nil
+	}
+	named := &kms.NamedRegion{
+		ID:                t.Named,
+		Source:            t.EndpointSource,
+		IsExclusive:       t.ExcludesPartner,
+		MayBeOtherService: t.File != nil || t.Partner != nil, // the settings name it, and a proxy may drop its header
+	}
+	if len(t.PartnerEndpoints) > 0 {
+		named.Failover = t.Partner.ID
+	}
+	return named
+}

@@ -31,8 +31,8 @@ func checkAgainstDev(l *signin.Login, region string) error {
 	return nil
 }
 
-// warnIfLeavingDev announces a call that leaves the dev instance under which the command runs.
-func (t *Target) warnIfLeavingDev(warn func(error)) {
+// WarnIfLeavingDev announces a call that leaves the dev instance under which the command runs.
+func (t *Target) WarnIfLeavingDev(warn func(error)) {
 	if Getenv(DevFileVariable) == "" {
 		return
 	}
@@ -48,8 +48,8 @@ func (t *Target) warnIfLeavingDev(warn func(error)) {
 	}
 }
 
-// warnOfDefault announces a target that nothing has named, if a login or a logout in another terminal has decided it.
-func (t *Target) warnOfDefault(warn func(error)) {
+// WarnOfDefault announces a target that nothing has named, if a login or a logout in another terminal has decided it.
+func (t *Target) WarnOfDefault(warn func(error)) {
 	if t.Named != "" || firstEnv(LoginVariable, DevFileVariable) != "" {
 		return
 	}
@@ -70,8 +70,8 @@ func (t *Target) warnOfDefault(warn func(error)) {
 // userKeyPrefix starts the id of a Meridian user's access key, and of none that AWS issues.
 const userKeyPrefix = "MRDU"
 
-// warnOfOverridden announces that a variable names an identity, but that another source has replaced it.
-func (t *Target) warnOfOverridden(warn func(error)) {
+// WarnOfOverridden announces that a variable names an identity, but that another source has replaced it.
+func (t *Target) WarnOfOverridden(warn func(error)) {
 	warnOf := func(ignored string) {
 		warn(fmt.Errorf("ignoring %s: calling %s with the credentials from %s",
 			ignored, cmp.Or(t.ID(), t.Named, t.Endpoints[0]), t.KeySource))

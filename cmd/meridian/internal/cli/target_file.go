@@ -36,7 +36,7 @@ func (t *Target) useRegion(r *ReadyRegion, source string) {
 	t.Partner = r.Partner
 	t.CA = []byte(r.CA)
 	t.Endpoints = r.preferredEndpoints()
-	t.caFile = cmp.Or(t.caFile, r.CAFile)
+	t.CAFile = cmp.Or(t.CAFile, r.CAFile)
 	if r.AccessKeyID != "" {
 		t.useAccessKey(r.AccessKeyID, crypto.Secret(r.AccessKeySecret), source)
 	}
@@ -72,7 +72,7 @@ func (f *ReadyFile) withPartners() *ReadyFile {
 		all.Regions = append(all.Regions, ReadyRegion{
 			ID:              r.Partner.ID,
 			Endpoints:       r.Partner.Endpoints,
-			CA:              joinCAs(r.CA, r.Partner.CA),
+			CA:              JoinCAs(r.CA, r.Partner.CA),
 			CAFile:          r.CAFile,
 			AccessKeyID:     r.AccessKeyID,
 			AccessKeySecret: r.AccessKeySecret,
@@ -112,7 +112,7 @@ func (t *Target) matchRegion(file *ReadyFile) {
 		if !slices.ContainsFunc(t.Endpoints, func(e string) bool { return !inRegion(e) }) {
 			t.File = file
 			t.Known = r
-			t.caFile = cmp.Or(t.caFile, r.CAFile)
+			t.CAFile = cmp.Or(t.CAFile, r.CAFile)
 			return
 		}
 	}

@@ -77,8 +77,8 @@ func (f *ClientFlags) useLoginRegion(t *Target, region string) (isUsed bool, _ e
 }
 
 func (t *Target) useLogin(l *signin.Login, region string) {
-	t.useSettings(&l.Settings, region)
-	t.EndpointSource = keySourceLogin
+	t.UseSettings(&l.Settings, region)
+	t.EndpointSource = KeySourceLogin
 	t.locatedBy = l
 }
 
@@ -167,11 +167,11 @@ func (t *Target) hasLogin() bool {
 }
 
 func (t *Target) signWithLogin(l *signin.Login) {
-	t.useAccessKey("", nil, keySourceLogin)
+	t.useAccessKey("", nil, KeySourceLogin)
 	t.Session = LoginDir().Follow(l)
 	t.Login = &l.Settings
 	t.LoginName = l.Name
-	t.CA = []byte(joinCAs(string(t.CA), LoginRegion(&l.Settings, l.Region).CA))
+	t.CA = []byte(JoinCAs(string(t.CA), LoginRegion(&l.Settings, l.Region).CA))
 }
 
 // checkNamedLogin fails if another variable has overridden the login that LoginVariable names. A flag may do so.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,10 +10,19 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 func newClientFlags() *ClientFlags {
 	return &ClientFlags{Signature: "v3", Timeout: client.DefaultTimeout}
+}
+
+func newResolver(f *ClientFlags, in io.Reader) Resolver {
+	connect := func(t *Target) (*kms.Client, error) {
+		conn, err := client.New(t.Config)
+		return &kms.Client{Conn: conn}, err
+	}
+	return Resolver{ClientFlags: f, In: in, Connect: connect}
 }
 
 // writeProfiles writes a profile file in the format of Alibaba Cloud's CLI.
@@ -123,7 +133,7 @@ func TestResolveTargetChoosesEndpointAndAccessKey(t *testing.T) {
 			home := clitest.Isolate(t)
 			f := newClientFlags()
 			tc.setUp(t, home, f)
-			got, err := (&APICommand{Flags: *f}).resolveTarget(t.Context(), strings.NewReader("stdinsecret\r\n"))
+			got, err := newResolver(f, strings.NewReader("stdinsecret\r\n")).Own(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}

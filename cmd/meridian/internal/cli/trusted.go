@@ -28,20 +28,20 @@ const (
 
 // throughTrust returns the target for a region that home trusts, or home itself if that has the id. While this host's
 // region is down, it uses the descriptors that `meridian region trust` has saved on this host.
-func (r resolver) throughTrust(ctx context.Context, home Target, id string) (*Target, error) {
-	if r.isOffline {
+func (r Resolver) throughTrust(ctx context.Context, home Target, id string) (*Target, error) {
+	if r.IsOffline {
 		return nil, errExplainTrusted
 	}
 	if err := home.leaveKeyToOthers([]string{id}); err != nil {
 		return nil, err
 	}
-	s, err := new(Session).WithTarget(&home)
+	c, err := r.Connect(&home)
 	if err != nil {
 		return nil, err
 	}
-	defer s.Client.Close()
+	defer c.Close()
 	if home.ID() == "" { // a settings file names only the endpoint, and its user may not list the trusted regions
-		_, info, err := s.RegionIDs(ctx)
+		_, info, err := c.RegionIDs(ctx)
 		if err != nil {
 			return nil, clierr.Wrap(err, "looking up region %s: ", id)
 		}
@@ -49,7 +49,7 @@ func (r resolver) throughTrust(ctx context.Context, home Target, id string) (*Ta
 			return &home, nil
 		}
 	}
-	trust, err := s.Trust(ctx)
+	trust, err := c.Trust(ctx)
 	if clierr.ExitCode(err) == clierr.ExitUnavailable && home.IsHostNode() {
 		trust, err = savedTrust(home.Known.ID, []string{id}, err)
 	}
@@ -59,7 +59,7 @@ func (r resolver) throughTrust(ctx context.Context, home Target, id string) (*Ta
 	case id == trust.Region:
 		return &home, nil
 	}
-	return r.trustedTarget(&home, trust, id, r.in)
+	return r.trustedTarget(&home, trust, id, r.In)
 }
 
 // leaveKeyToOthers makes this host's node look up the regions as root if one of them has no access key file. The
@@ -73,14 +73,14 @@ func (t *Target) leaveKeyToOthers(ids []string) error {
 
 // prepareHome prepares home for a command that calls these regions, where "" stands for home. If home is among them,
 // root never acts in place of the environment's access key, so home must know that key.
-func (r resolver) prepareHome(ctx context.Context, home *Target, ids []string) error {
+func (r Resolver) prepareHome(ctx context.Context, home *Target, ids []string) error {
 	if !slices.Contains(ids, "") && !slices.Contains(ids, home.ID()) {
 		return home.leaveKeyToOthers(ids)
 	}
-	if r.isOffline || !home.sharesKeyWith(ids) || home.KeySource != keySourceEnv {
+	if r.IsOffline || !home.sharesKeyWith(ids) || home.KeySource != KeySourceEnv {
 		return nil
 	}
-	if err := home.checkAccessKeyKnown(ctx); err != nil {
+	if err := r.checkAccessKeyKnown(ctx, home); err != nil {
 		return clierr.Fail(clierr.ExitDenied, fmt.Errorf("%s: %w. Name a user for each region in --regions, or unset "+
 			"that key and store one of the other region on this host: %s", home.ID(), err, CreateUserCommand))
 	}
@@ -135,9 +135,9 @@ func (f *ClientFlags) trustedTarget(home *Target, trust *kms.Trust, id string, i
 
 // ownThroughTrust returns the target for a --region that this host's region trusts. The flags apply to that target, not
 // to the lookup in the host's region.
-func (r resolver) ownThroughTrust(ctx context.Context, home *Target) (*Target, error) {
+func (r Resolver) ownThroughTrust(ctx context.Context, home *Target) (*Target, error) {
 	home.MinIndex = 0
-	if err := r.forOtherRegion().findCredentials(home, r.in); err != nil {
+	if err := r.forOtherRegion().findCredentials(home, r.In); err != nil {
 		return nil, err
 	}
 	t, err := r.throughTrust(ctx, *home, r.Region)

@@ -138,7 +138,7 @@ func (f *regionFlags) identify(ctx context.Context, regions ...*remote.Region) e
 // targets finds the endpoints and credentials of regions.
 func (f *regionFlags) targets(ctx context.Context, c *cobra.Command, ids ...string) ([]*cli.Target, error) {
 	flags := cli.ClientFlags{RegionsFile: f.regionsFile, Signature: f.signature, Timeout: f.timeout}
-	return flags.Targets(ctx, c.InOrStdin(), ids...)
+	return cli.NewResolver(&flags, c.InOrStdin()).Targets(ctx, ids...)
 }
 
 // newRegion returns the client for one region and remembers its credentials.

@@ -73,7 +73,7 @@ func (f *recordFlags) send(
 	ctx context.Context, c *cobra.Command, region, digest string,
 ) (resp kms.ResponseInfo, err error) {
 	flags := cli.ClientFlags{RegionsFile: f.regionsFile, Timeout: client.DefaultTimeout}
-	targets, err := flags.Targets(ctx, c.InOrStdin(), region)
+	targets, err := cli.NewResolver(&flags, c.InOrStdin()).Targets(ctx, region)
 	if errors.Is(err, cli.ErrNoEndpoint) {
 		return resp, clierr.UsageError(
 			"run this command on a host of that region or of a region that trusts it, or pass " +
