@@ -24,6 +24,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/crypto"
 )
 
@@ -37,7 +38,7 @@ func echoRows(_ context.Context, _ *client.Client, rows []*row) (results []itemR
 
 // newTestRun returns a run of the command encrypt. The run writes its messages to stderr.
 func newTestRun(call batchCall, stderr io.Writer) *Run {
-	s := &cli.Session{Printer: &cliout.Printer{Err: stderr}, Target: &cli.Target{}}
+	s := &cli.Session{Printer: &cliout.Printer{Err: stderr}, Target: &target.Target{}}
 	s.ConvertError = func(err error, node string) error { return cli.CallError(err, node, "", time.Now()) }
 	return newRun(s, encryptFormat(), call)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // reportRegions ends the result of a change or a dry run with the regions that acted. It writes to stderr, because
@@ -38,7 +39,7 @@ func (s *Session) NoteRegion(ctx context.Context) {
 	if !s.alwaysNamesRegion {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, OptionalCheckTimeout)
+	ctx, cancel := context.WithTimeout(ctx, target.OptionalCheckTimeout)
 	defer cancel()
 	if _, err := s.ActingRegion(ctx); err != nil {
 		s.WarnAlways("cannot tell which region has responded: %v", err)

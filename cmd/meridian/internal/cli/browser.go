@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // browserCommand returns the command that opens a URL, or nil. Without a display, only BROWSER counts, because xdg-open
@@ -21,7 +22,7 @@ func browserCommand(url string) (command []string) {
 	case os.Getenv("DISPLAY") != "", os.Getenv("WAYLAND_DISPLAY") != "":
 		return []string{"xdg-open", url}
 	}
-	for entry := range strings.SplitSeq(Getenv("BROWSER"), ":") {
+	for entry := range strings.SplitSeq(target.Getenv("BROWSER"), ":") {
 		if strings.TrimSpace(entry) == "" {
 			continue
 		}

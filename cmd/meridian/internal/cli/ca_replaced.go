@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"meridian/cluster/membership/authority"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // updatedCA returns the CA certificates to print for other clients, given those that this session trusts. A workstation
@@ -24,7 +25,7 @@ func (s *Session) updatedCA(ctx context.Context, trusted string) (string, error)
 		return "", fmt.Errorf("the response to DescribeCluster is malformed: %w", err)
 	}
 	var kept string
-	for _, certificate := range PEMCertificates([]byte(trusted)) {
+	for _, certificate := range target.PEMCertificates([]byte(trusted)) {
 		if string(certificate) == members.NewRoot || !hasSignedAny(certificate, bridge) {
 			kept += string(certificate)
 		}
@@ -34,7 +35,7 @@ func (s *Session) updatedCA(ctx context.Context, trusted string) (string, error)
 	}
 	s.WarnAlways("your own settings trust a root CA that the region has replaced, so the output has the new root " +
 		"instead. Update your settings from ca.crt on a node's host")
-	return JoinCAs(members.NewRoot, kept), nil
+	return target.JoinCAs(members.NewRoot, kept), nil
 }
 
 // hasSignedAny reports whether the CA, given as PEM, has signed one of the certificates.

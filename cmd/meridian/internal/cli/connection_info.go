@@ -7,16 +7,17 @@ import (
 	"strings"
 
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // OwnAccessKey returns the access key with which the session signs, and asks the region whose it is.
-func (s *Session) OwnAccessKey(ctx context.Context) (StoredAccessKey, error) {
+func (s *Session) OwnAccessKey(ctx context.Context) (target.StoredAccessKey, error) {
 	own := kms.Credentials{AccessKeyID: s.Target.AccessKeyID, AccessKeySecret: string(s.Target.Secret)}
-	key := StoredAccessKey{Credentials: own}
+	key := target.StoredAccessKey{Credentials: own}
 	caller, _, err := s.CallerIdentity(ctx)
 	switch {
 	case err != nil:
-		return StoredAccessKey{}, err
+		return target.StoredAccessKey{}, err
 	case caller.IdentityType == "RAMUser":
 		_, key.User, _ = strings.Cut(caller.ARN, ":user/")
 	default:
@@ -27,13 +28,13 @@ func (s *Session) OwnAccessKey(ctx context.Context) (StoredAccessKey, error) {
 
 // ConnectionInfo returns what another host needs in order to call the session's region, except for an access key. The
 // endpoints are those of UpdatedEndpoints, or the target's own if the caller may not list the members.
-func (s *Session) ConnectionInfo(ctx context.Context) (*ReadyRegion, error) {
+func (s *Session) ConnectionInfo(ctx context.Context) (*target.ReadyRegion, error) {
 	caller, info, err := s.CallerIdentity(ctx)
 	if err != nil {
 		return nil, err
 	}
 	t := s.Target
-	r := &ReadyRegion{ID: info.Region, Account: caller.AccountID, Endpoints: t.Advertised(t.Endpoints...)}
+	r := &target.ReadyRegion{ID: info.Region, Account: caller.AccountID, Endpoints: t.Advertised(t.Endpoints...)}
 	trusted, err := t.TrustedCAs()
 	if err != nil {
 		return nil, err
@@ -76,7 +77,7 @@ func (s *Session) RegionDescriptor(ctx context.Context) (*kms.RegionDescriptor, 
 	}
 	return &kms.RegionDescriptor{
 		ID:           key.RegionID,
-		Endpoints:    slices.DeleteFunc(endpoints, LacksTLS),
+		Endpoints:    slices.DeleteFunc(endpoints, target.LacksTLS),
 		TransportKey: key.Fingerprint,
 		CA:           ca,
 	}, err

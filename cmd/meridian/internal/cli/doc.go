@@ -1,11 +1,10 @@
 // Package cli holds the code that the commands of the meridian binary share.
 //
-// An [APICommand] declares the flags of a command that calls the API. Its resolver finds a [Target] for each region,
-// which is the endpoints, the credentials and their sources. The command then runs in a [Session].
+// An [APICommand] declares the flags of a command that calls the API. Package target decides where and as whom it
+// calls. The command then runs in a [Session].
 //
-// The session embeds the typed client of package kms, and turns
-// its errors into messages with exit codes. [ConfirmFlags] previews and confirms destructive changes. A [ReadyFile]
-// describes running regions.
+// The session embeds the typed client of package kms, and turns its errors into messages with exit codes.
+// [ConfirmFlags] previews and confirms destructive changes.
 //
 // Commands wipe plaintext and key material after use. Copies can remain until the process exits, in Go's HTTP, TLS,
 // JSON and YAML buffers and in strings, such as arguments, join tokens, database URLs and --explain-api output. So can

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // Failover is the second region of a command, which --failover names.
@@ -24,7 +25,7 @@ func (v *APICommand) NewFailover(ctx context.Context, s *Session, id string) (*F
 	if id == "" {
 		return nil, clierr.UsageError("--failover needs the id of a region")
 	}
-	t, err := v.resolver(s.In).Other(ctx, s.Target, id, AsFailover)
+	t, err := v.resolver(s.In).Other(ctx, s.Target, id, target.AsFailover)
 	if err != nil {
 		return nil, clierr.Wrap(err, "--failover %s: ", id)
 	}

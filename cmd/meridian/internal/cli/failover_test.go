@@ -12,12 +12,13 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/target"
 )
 
 func sessionAt(t *testing.T, endpoint string) *Session {
 	t.Helper()
 	cfg := client.Config{Endpoints: []string{endpoint}, AccessKeyID: "ak", Secret: []byte("a-secret-for-the-test")}
-	s, err := new(Session).WithTarget(&Target{Config: cfg})
+	s, err := new(Session).WithTarget(&target.Target{Config: cfg})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +42,7 @@ func TestSessionErrorsSayWhetherTheRegionIsUnreachable(t *testing.T) {
 
 func TestFailoverWithOnlyAnEndpointAsksForARegionsFile(t *testing.T) {
 	clitest.Isolate(t)
-	v := &APICommand{Flags: ClientFlags{Signature: "v3", Timeout: client.DefaultTimeout}}
+	v := &APICommand{Flags: target.ClientFlags{Signature: "v3", Timeout: client.DefaultTimeout}}
 	_, err := v.NewFailover(t.Context(), sessionAt(t, "https://127.0.0.1:1"), "two")
 	if clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), "--regions") {
 		t.Errorf("got %v, want a usage error that suggests --regions", err)

@@ -9,6 +9,7 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/crypto"
 )
 
@@ -22,8 +23,8 @@ func sessionResponding(t *testing.T, status int, body string) *Session {
 		}
 	}))
 	t.Cleanup(node.Close)
-	target := &Target{Config: client.Config{Endpoints: []string{node.URL}, AccessKeyID: "someone", Secret: crypto.Secret("secret")}}
-	s, err := new(Session).WithTarget(target)
+	to := &target.Target{Config: client.Config{Endpoints: []string{node.URL}, AccessKeyID: "someone", Secret: crypto.Secret("secret")}}
+	s, err := new(Session).WithTarget(to)
 	if err != nil {
 		t.Fatal(err)
 	}

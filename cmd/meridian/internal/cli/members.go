@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // WithEndpoints returns a copy of s that calls other endpoints of the same region. The caller closes the copy's client.
@@ -35,7 +36,7 @@ func (s *Session) UpdatedEndpoints(ctx context.Context) ([]string, error) {
 	switch {
 	case s.Target.IsHostNode():
 		return s.Target.CurrentEndpoints(ctx, s.Client.Probe())
-	case s.Explain, slices.ContainsFunc(endpoints, LacksTLS):
+	case s.Explain, slices.ContainsFunc(endpoints, target.LacksTLS):
 		return endpoints, nil
 	}
 	members, err := s.Probe().Members(ctx)
@@ -58,7 +59,7 @@ func updateEndpoints(endpoints []string, responded string, members []kms.Member)
 		endpoints = slices.DeleteFunc(endpoints, func(e string) bool { return e != responded && !isMember(e) })
 	}
 	for _, m := range members {
-		if !LacksTLS(m.Endpoint) && !slices.Contains(endpoints, m.Endpoint) {
+		if !target.LacksTLS(m.Endpoint) && !slices.Contains(endpoints, m.Endpoint) {
 			endpoints = append(endpoints, m.Endpoint)
 		}
 	}

@@ -3,13 +3,15 @@ package cli
 import (
 	"cmp"
 	"context"
+
+	"meridian/cmd/meridian/internal/target"
 )
 
 // This file opens sessions for a command's further regions. The caller closes the client of each.
 
 // OtherRegion returns a copy of s that calls the region with this id.
 func (v *APICommand) OtherRegion(ctx context.Context, s *Session, id string) (*Session, error) {
-	t, err := v.resolver(s.In).Other(ctx, s.Target, id, AsDestination)
+	t, err := v.resolver(s.In).Other(ctx, s.Target, id, target.AsDestination)
 	if err == nil {
 		err = v.Flags.CheckHostCaller(t, s.warnOf)
 	}
@@ -21,7 +23,7 @@ func (v *APICommand) OtherRegion(ctx context.Context, s *Session, id string) (*S
 
 // OtherRegionAsCaller is like OtherRegion, but always signs as s does.
 func (v *APICommand) OtherRegionAsCaller(ctx context.Context, s *Session, id string) (*Session, error) {
-	t, err := v.resolver(s.In).Other(ctx, s.Target, id, AsCaller)
+	t, err := v.resolver(s.In).Other(ctx, s.Target, id, target.AsCaller)
 	if err != nil {
 		return nil, err
 	}
@@ -29,8 +31,8 @@ func (v *APICommand) OtherRegionAsCaller(ctx context.Context, s *Session, id str
 	return s.WithTarget(t)
 }
 
-// OpenTransfer returns the sessions that decrypt in one region and encrypt in another. [Resolver.Transfer] chooses
-// the regions. The source fails over to its partner.
+// OpenTransfer returns the sessions that decrypt in one region and encrypt in another. [target.Resolver.Transfer]
+// chooses the regions. The source fails over to its partner.
 func (v *APICommand) OpenTransfer(ctx context.Context, s *Session, sourceID, toID string) (from, to *Session, _ error) {
 	source, destination, err := v.resolver(s.In).Transfer(ctx, *s.Target, sourceID, toID)
 	if err != nil {

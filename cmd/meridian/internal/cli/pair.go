@@ -14,6 +14,7 @@ import (
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // newPair returns the connection of s with its region's partner. It reaches the partner only if the target names it.
@@ -78,7 +79,7 @@ func failsOver(c *cobra.Command) bool {
 
 // withPair is like WithTarget, with a client that fails over to t's partner, if it has one. Sessions that are derived
 // from the result's Target do not.
-func (s *Session) withPair(t *Target) (*Session, error) {
+func (s *Session) withPair(t *target.Target) (*Session, error) {
 	if t.Partner == nil {
 		return s.WithTarget(t)
 	}

@@ -14,6 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // Before it changes a policy, the CLI asks the region how the change would affect permissions. If that check fails or
@@ -51,7 +52,7 @@ func TestPermissionCheckFailsClosed(t *testing.T) {
 		if c.status == 0 {
 			config.Timeout = 20 * time.Millisecond
 		}
-		s, err := (&Session{In: strings.NewReader("")}).WithTarget(&Target{Config: config})
+		s, err := (&Session{In: strings.NewReader("")}).WithTarget(&target.Target{Config: config})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -83,7 +84,7 @@ func sessionWithNodes(t *testing.T, timeout time.Duration, stderr io.Writer, wor
 		t.Cleanup(node.Close)
 		config.Endpoints = append(config.Endpoints, node.URL)
 	}
-	s, err := (&Session{Printer: &cliout.Printer{Err: stderr}}).WithTarget(&Target{Config: config})
+	s, err := (&Session{Printer: &cliout.Printer{Err: stderr}}).WithTarget(&target.Target{Config: config})
 	if err != nil {
 		t.Fatal(err)
 	}

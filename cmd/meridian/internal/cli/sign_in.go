@@ -8,6 +8,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/signin"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // CheckLogin returns an error if the target's session, from any source, has ended, for a command that would otherwise
@@ -16,7 +17,7 @@ func (s *Session) CheckLogin(ctx context.Context) error {
 	if !s.Target.UsesSessions() || s.Explain {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, OptionalCheckTimeout)
+	ctx, cancel := context.WithTimeout(ctx, target.OptionalCheckTimeout)
 	defer cancel()
 	if _, _, err := s.CallerIdentity(ctx); clierr.ExitCode(err) == clierr.ExitDenied {
 		return err
@@ -35,7 +36,7 @@ type SignedIn struct {
 func ExchangeLoginToken(
 	ctx context.Context, p *cliout.Printer, s *signin.Settings, region, token string,
 ) (*SignedIn, error) {
-	t := &Target{KeySource: KeySourceProvider}
+	t := &target.Target{KeySource: target.KeySourceProvider}
 	t.UseSettings(s, region)
 	t.Workload = s.Workload(token)
 	session, err := (&Session{Printer: p}).withPair(t)

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"meridian/cluster/membership/authority"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/store/storetest/must"
 )
 
@@ -52,7 +52,7 @@ func TestOnlyRepairsOnTheHostAcceptItsExpiredCertificate(t *testing.T) {
 	defer server.Close()
 
 	clitest.Isolate(t)
-	dir := os.Getenv(cli.DirVariable)
+	dir := os.Getenv(target.DirVariable)
 	write := func(name string, text []byte) { must.Get(0, os.WriteFile(filepath.Join(dir, name), text, 0o600)) }
 	write("n1.yaml", fmt.Appendf(nil, expiredHostConfig, server.Listener.Addr()))
 	write("ca.crt", ca.Chain())

@@ -21,6 +21,7 @@ import (
 	"meridian/cluster/node/clustertest"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/sockettest"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/store/storetest/must"
 )
 
@@ -71,7 +72,7 @@ func startRegion(t *testing.T) *testRegion {
 	r.proxy = httptest.NewServer(sockettest.BufferRequests(proxy))
 	t.Cleanup(r.proxy.Close)
 	cfg := client.Config{Endpoints: []string{r.proxy.URL}, AccessKeyID: "root", Secret: []byte(rootSecret)}
-	r.Session, err = new(cli.Session).WithTarget(&cli.Target{Config: cfg})
+	r.Session, err = new(cli.Session).WithTarget(&target.Target{Config: cfg})
 	must.OK(t, err)
 	t.Cleanup(r.Client.Close)
 	return r

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/regionstatus"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // pairedRegion returns the overview of region a, which reports a ready pair with region b.
@@ -100,7 +100,7 @@ func TestPartnerWithoutAnAccessKeyIsNoError(t *testing.T) {
 	const pair = `"pair":{"state":"active","partner":"sh","partner_state":"active"},`
 	quoted := strings.NewReplacer(`"`, `\"`).Replace // the status is JSON in a JSON string
 	r.edit.Store(strings.NewReplacer(quoted(`"node_id":`), quoted(pair+`"node_id":`)))
-	partner := Region{ID: "sh", Err: clierr.UsageError("%w for region sh", cli.ErrNoAccessKey)}
+	partner := Region{ID: "sh", Err: clierr.UsageError("%w for region sh", target.ErrNoAccessKey)}
 	b := logIn(t, startConsole(t, Region{ID: regionID, Session: r.Session}, partner))
 	b.shows(t, "", http.StatusOK, `class="badge good">Ready<`, "according to "+regionID,
 		"comes from the pair status of "+regionID, `<p class="muted">To see those, start the console`,

@@ -13,7 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"meridian/cluster/membership/transport"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/store/durable"
 	"meridian/store/seal"
 )
@@ -118,7 +118,7 @@ func (r *Region) issueCertificates(hosts []string) error {
 			return err
 		}
 		if kind.name == "api" {
-			if err := writeFile(cli.TrustFile(r.CAFile), cli.TrustBundle(ca.CertPEM())); err != nil {
+			if err := writeFile(target.TrustFile(r.CAFile), target.TrustBundle(ca.CertPEM())); err != nil {
 				return err
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // apiEndpoint starts a fake API endpoint. describe handles DescribeStatus, and every other call succeeds.
@@ -51,7 +52,7 @@ func reporting(t *testing.T, members ...protocol.MemberStatus) http.HandlerFunc 
 func fetchThrough(t *testing.T, endpoints ...string) Status {
 	t.Helper()
 	config := client.Config{Endpoints: endpoints, AccessKeyID: "id", Secret: []byte("secret")}
-	s, err := new(cli.Session).WithTarget(&cli.Target{Config: config})
+	s, err := new(cli.Session).WithTarget(&target.Target{Config: config})
 	if err != nil {
 		t.Fatal(err)
 	}

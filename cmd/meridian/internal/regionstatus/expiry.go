@@ -7,8 +7,8 @@ import (
 
 	"meridian/cluster/membership/authority"
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // The warnings of this file take one line for each kind of expiry, and do not change the region's state. A node whose
@@ -39,7 +39,7 @@ func (r *Status) addExpiringCertificates(members []*member, now time.Time) {
 	const importCA = "Replace it on a node's host: meridian cluster authority import --for "
 	r.addExpiry("the API's CA", apiCA, now, importCA+"api")
 	r.addExpiry("the cluster's CA", clusterCA, now, importCA+"nodes")
-	r.addExpiry("the bridge for clients that trust only a replaced root CA", bridge, now, cli.NewRootAdvice)
+	r.addExpiry("the bridge for clients that trust only a replaced root CA", bridge, now, target.NewRootAdvice)
 	r.addExpiry("a manually renewed certificate", firstManual, now, "Replace the files of "+strings.Join(manual, ", "))
 }
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/store"
 )
 
@@ -251,10 +251,10 @@ func RestoredPairAdvice(partner string) string {
 
 // compareAdvice is for a region that cannot know whether it or its partner has the newer data.
 const compareAdvice = "To choose the region whose state wins, list what each choice loses. Run in either region, with a " +
-	"HOST of the other: " + cli.RejoinCommand + " --dry-run"
+	"HOST of the other: " + target.RejoinCommand + " --dry-run"
 
 func rejoinAdvice(survivor, returning string) string {
-	return fmt.Sprintf("run in %s, with a HOST of %s: %s", survivor, returning, cli.RejoinCommand)
+	return fmt.Sprintf("run in %s, with a HOST of %s: %s", survivor, returning, target.RejoinCommand)
 }
 
 func takeoverCommand(lost string) string { return "meridian region takeover --lost " + lost }

@@ -10,6 +10,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // Node c has restarted at another address, and nodes a and b both report that. The status must show this as one
@@ -40,7 +41,7 @@ func TestUnreachableEndpointIsReportedWithItsCause(t *testing.T) {
 		panic(http.ErrAbortHandler)
 	}))
 	defer node.Close()
-	s, err := new(cli.Session).WithTarget(&cli.Target{
+	s, err := new(cli.Session).WithTarget(&target.Target{
 		Config: client.Config{Endpoints: []string{node.URL}, AccessKeyID: "id", Secret: []byte("secret")},
 	})
 	if err != nil {

@@ -3,21 +3,21 @@ package regionstatus
 import (
 	"fmt"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // StoredKey describes an access key of another region that `meridian region trust` has stored on this host.
 type StoredKey struct {
-	Region      string            `json:"region"`
-	File        cli.AccessKeyFile `json:"file"`
-	AccessKeyID string            `json:"access_key_id"`
+	Region      string               `json:"region"`
+	File        target.AccessKeyFile `json:"file"`
+	AccessKeyID string               `json:"access_key_id"`
 	// User and Root are both unset if the file does not say whose access key it is.
 	User string `json:"user,omitempty"`
 	Root bool   `json:"root,omitempty"`
 }
 
 // NewStoredKey describes the access key that is stored in file for a region.
-func NewStoredKey(region string, file cli.AccessKeyFile, key cli.StoredAccessKey) StoredKey {
+func NewStoredKey(region string, file target.AccessKeyFile, key target.StoredAccessKey) StoredKey {
 	return StoredKey{Region: region, File: file, AccessKeyID: key.AccessKeyID, User: key.User, Root: key.Root}
 }
 
@@ -43,18 +43,18 @@ func (k StoredKey) rootWarning() string {
 	}
 	return fmt.Sprintf("%s holds %s, so a thief of this host would control that region too. To store a user's access "+
 		"key instead, run this here with a HOST in %s: %s. If the file may have been copied, replace root's key: %s",
-		k.File, what, k.Region, cli.CreateUserCommand, k.Revocation())
+		k.File, what, k.Region, target.CreateUserCommand, k.Revocation())
 }
 
 // AddStoredKeys adds the access keys that this host stores for the region's calls to other regions, and a problem for
 // each that may be root's. The problems do not change the region's state, because callers are not affected.
 func (r *Status) AddStoredKeys() {
-	regions, err := cli.RegionsWithStoredKeys(r.ID)
+	regions, err := target.RegionsWithStoredKeys(r.ID)
 	if err != nil {
 		r.addProblem("", "cannot list the access keys of other regions on this host: "+err.Error())
 	}
 	for _, region := range regions {
-		file := cli.AccessKeyFileFor(r.ID, region)
+		file := target.AccessKeyFileFor(r.ID, region)
 		content, err := file.Read()
 		if err != nil {
 			r.addProblem(runbookKeyOnHost,

@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"meridian/cluster/api/client"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
 )
@@ -90,9 +90,9 @@ func (d *devProcess) running() bool {
 	}
 }
 
-func (d *devProcess) ready() *cli.ReadyFile {
+func (d *devProcess) ready() *target.ReadyFile {
 	d.t.Helper()
-	f, err := cli.ReadRegionsFile(d.readyFile)
+	f, err := target.ReadRegionsFile(d.readyFile)
 	if err != nil {
 		d.t.Fatal(err)
 	}
@@ -121,7 +121,7 @@ func (d *devProcess) stop() {
 	}
 }
 
-func (d *devProcess) client(region cli.ReadyRegion) *client.Client {
+func (d *devProcess) client(region target.ReadyRegion) *client.Client {
 	d.t.Helper()
 	ca, err := os.ReadFile(region.CAFile)
 	if err != nil {

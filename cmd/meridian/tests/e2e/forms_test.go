@@ -19,8 +19,8 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/migrate/remote"
 	"meridian/cluster/migrate/report"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/cmd/meridian/tests/harness"
 )
 
@@ -60,7 +60,7 @@ type user struct {
 
 // side is the source or the destination region.
 type side struct {
-	cli.ReadyRegion
+	target.ReadyRegion
 	client *client.Client
 	keys   map[string]string // ids by alias
 }
@@ -69,7 +69,7 @@ const demoKey, otherKey = "alias/demo", "alias/other"
 
 func newUser(t *testing.T) user {
 	d := startDev(t, "--regions", "2")
-	sideOf := func(r cli.ReadyRegion) side {
+	sideOf := func(r target.ReadyRegion) side {
 		c := d.client(r)
 		demo := harness.Must[harness.KeyResponse](t, c, "DescribeKey", map[string]string{"KeyId": demoKey}).KeyMetadata.KeyId
 		other := harness.CreateKey(t, c)

@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/cmd/meridian/tests/harness"
 )
 
@@ -52,7 +52,7 @@ func TestInterruptedHandoverIsCancelledOrCompleted(t *testing.T) {
 	})
 	command := func(line string) *exec.Cmd {
 		c := exec.CommandContext(t.Context(), harness.Binary, append(strings.Fields(line), "--regions", file)...)
-		c.Env = append(os.Environ(), cli.DirVariable+"="+filepath.Dir(file))
+		c.Env = append(os.Environ(), target.DirVariable+"="+filepath.Dir(file))
 		return c
 	}
 	run := func(line, want string) {

@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/sockettest"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/cmd/meridian/tests/harness"
 )
 
@@ -40,7 +40,7 @@ func TestKeyListMakesOneCallPerPage(t *testing.T) {
 }
 
 // keyListThroughProxy runs key list, and returns its output and the number of its calls.
-func keyListThroughProxy(t *testing.T, region cli.ReadyRegion) (string, int32) {
+func keyListThroughProxy(t *testing.T, region target.ReadyRegion) (string, int32) {
 	node := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: strings.TrimPrefix(region.HTTPEndpoints[0], "http://")})
 	var calls atomic.Int32
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -51,7 +51,7 @@ func keyListThroughProxy(t *testing.T, region cli.ReadyRegion) (string, int32) {
 	region.Endpoints = nil
 	region.HTTPEndpoints = []string{front.URL}
 	file := filepath.Join(t.TempDir(), "regions.json")
-	if err := (&cli.ReadyFile{Regions: []cli.ReadyRegion{region}}).Write(file); err != nil {
+	if err := (&target.ReadyFile{Regions: []target.ReadyRegion{region}}).Write(file); err != nil {
 		t.Fatal(err)
 	}
 	out, err := exec.Command(harness.Binary, "key", "list", "--regions", file, "--output", "json").CombinedOutput()

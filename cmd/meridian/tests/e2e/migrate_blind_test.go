@@ -23,8 +23,8 @@ import (
 	"time"
 
 	"meridian/cluster/migrate/journal"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/cmd/meridian/tests/harness"
 )
 
@@ -192,7 +192,7 @@ func TestBlindWays(t *testing.T) {
 		t.Run(method.name, func(t *testing.T) {
 			dir := t.TempDir()
 			regions := *ready
-			regions.Regions = append([]cli.ReadyRegion(nil), ready.Regions...)
+			regions.Regions = append([]target.ReadyRegion(nil), ready.Regions...)
 			var recorders []*recorder
 			for i := range regions.Regions {
 				r := newRecorder(t, regions.Regions[i].HTTPEndpoints[0])

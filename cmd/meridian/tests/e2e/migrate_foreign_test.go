@@ -16,8 +16,8 @@ import (
 	"testing"
 
 	"meridian/cluster/api/client"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
 )
@@ -103,21 +103,21 @@ func TestMigrateAnotherService(t *testing.T) {
 		transports[i] = pair.KeyMetadata.KeyId
 	}
 	dir := t.TempDir()
-	own := func(i int) cli.ReadyRegion {
+	own := func(i int) target.ReadyRegion {
 		region := r.Layout.Regions[i]
-		return cli.ReadyRegion{ID: region.ID, CAFile: region.CAFile, Endpoints: []string{region.Nodes[0].Endpoint()}}
+		return target.ReadyRegion{ID: region.ID, CAFile: region.CAFile, Endpoints: []string{region.Nodes[0].Endpoint()}}
 	}
-	foreign := func(i int) cli.ReadyRegion {
-		return cli.ReadyRegion{ID: r.Layout.Regions[i].ID, Endpoints: []string{anotherService(t, clients[i])}}
+	foreign := func(i int) target.ReadyRegion {
+		return target.ReadyRegion{ID: r.Layout.Regions[i].ID, Endpoints: []string{anotherService(t, clients[i])}}
 	}
-	for name, sides := range map[string][2]cli.ReadyRegion{
+	for name, sides := range map[string][2]target.ReadyRegion{
 		"from": {foreign(0), own(1)},
 		"to":   {own(0), foreign(1)},
 		"both": {foreign(0), foreign(1)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(dir, name+".json")
-			if err := (&cli.ReadyFile{Regions: sides[:]}).Write(file); err != nil {
+			if err := (&target.ReadyFile{Regions: sides[:]}).Write(file); err != nil {
 				t.Fatal(err)
 			}
 			meridian := func(code int, args ...string) string {

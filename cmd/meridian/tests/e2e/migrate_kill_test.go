@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/store/storetest/must"
 )
@@ -46,7 +46,7 @@ func TestKilledMigrationMovesEveryRowOnce(t *testing.T) {
 	must.OK(t, err)
 
 	random := rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), 0))
-	victims := []cli.ReadyNode{ready.Regions[0].Nodes[random.IntN(3)], ready.Regions[1].Nodes[random.IntN(3)]}
+	victims := []target.ReadyNode{ready.Regions[0].Nodes[random.IntN(3)], ready.Regions[1].Nodes[random.IntN(3)]}
 	const kills = 8
 	for start := 0; ; start++ {
 		c := exec.Command(harness.Binary, "migrate", "run", "-", "--out", output, "--regions", d.readyFile,

@@ -19,9 +19,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/sockettest"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/store/storetest/must"
 )
 
@@ -129,15 +129,15 @@ type awsProxy struct {
 }
 
 // startAWSProxy starts an awsProxy for a region, and points the AWS SDK's environment variables to it.
-func startAWSProxy(t testing.TB, region cli.ReadyRegion) *awsProxy {
+func startAWSProxy(t testing.TB, region target.ReadyRegion) *awsProxy {
 	t.Helper()
-	target, err := url.Parse(region.Endpoints[0])
+	endpoint, err := url.Parse(region.Endpoints[0])
 	must.OK(t, err)
 	ca, err := os.ReadFile(region.CAFile)
 	must.OK(t, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca)
-	forward := httputil.NewSingleHostReverseProxy(target)
+	forward := httputil.NewSingleHostReverseProxy(endpoint)
 	forward.Transport = &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, MaxIdleConnsPerHost: 64}
 	// Forwarding fails when the test kills the client. That needs no log message.
 	forward.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) {

@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/cmd/meridian/tests/harness"
 )
 
@@ -43,7 +43,7 @@ func TestPairCommandsCanBeRepeatedAfterEachStep(t *testing.T) {
 		for allowed := range steps + 1 {
 			stepsLeft.Store(allowed)
 			c := exec.CommandContext(t.Context(), harness.Binary, append(args, "--regions", file)...)
-			c.Env = append(os.Environ(), cli.DirVariable+"="+filepath.Dir(file))
+			c.Env = append(os.Environ(), target.DirVariable+"="+filepath.Dir(file))
 			out, err := c.CombinedOutput()
 			if wasCutOff := stepsLeft.Load() < 0; wasCutOff != (allowed < steps) || wasCutOff != (err != nil) {
 				t.Fatalf("%s with %d of %d steps: cut off: %t, error: %v\n%s", args[1], allowed, steps, wasCutOff, err, out)
@@ -67,10 +67,10 @@ func TestPairCommandsCanBeRepeatedAfterEachStep(t *testing.T) {
 
 // writeProxiedRegions writes a regions file whose endpoints are proxies with the given filter, and returns its path.
 func writeProxiedRegions(t *testing.T, regions *harness.Regions, filter harness.Filter) string {
-	var routes cli.ReadyFile
+	var routes target.ReadyFile
 	for _, region := range regions.Layout.Regions {
 		route := regions.ProxyRoute(region, filter)
-		routes.Regions = append(routes.Regions, cli.ReadyRegion{
+		routes.Regions = append(routes.Regions, target.ReadyRegion{
 			ID:              region.ID,
 			Endpoints:       route.Endpoints,
 			CA:              string(route.CA),

@@ -13,9 +13,9 @@ import (
 	"testing"
 
 	"meridian/cluster/api/client"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // ProcessesWith returns the PID and command line of every other process whose command line contains text. Arguments are
@@ -192,9 +192,9 @@ func (r *Regions) Client(region *devregion.Region, nodes ...*devregion.Node) *cl
 // RegionsFile writes a file for the --regions flag and returns its path.
 func (r *Regions) RegionsFile() string {
 	r.T.Helper()
-	var ready cli.ReadyFile
+	var ready target.ReadyFile
 	for _, region := range r.Layout.Regions {
-		entry := cli.ReadyRegion{
+		entry := target.ReadyRegion{
 			ID:              region.ID,
 			Account:         devregion.Account,
 			CAFile:          region.CAFile,

@@ -23,11 +23,11 @@ import (
 
 	"meridian/cluster/api"
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/daemon"
 	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/store/storetest/memdir"
 )
 
@@ -56,7 +56,7 @@ func (s *shell) startRegions(count int, settings []string) {
 	for _, r := range s.regions {
 		r.waitUntilReady()
 	}
-	s.t.Setenv(cli.DirVariable, layout.Regions[0].Dir)
+	s.t.Setenv(target.DirVariable, layout.Regions[0].Dir)
 }
 
 func (r *region) start() {

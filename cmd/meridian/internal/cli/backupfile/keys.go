@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"meridian/cluster/backup"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/config"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/store/seal"
 	"meridian/store/textfile"
 )
@@ -87,7 +87,7 @@ func (b *Backup) findKey(ctx context.Context, source KeySource) (RootKey, error)
 	}
 	node := source.Node
 	if node == nil {
-		node, _, err = cli.LoadHostConfig()
+		node, _, err = target.LoadHostConfig()
 	}
 	if err != nil || node == nil { // with the flag, the configuration is not needed
 		if recoveryOpens {

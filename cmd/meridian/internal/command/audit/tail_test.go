@@ -18,6 +18,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/target"
 )
 
 const tailedChain = "a.00000001.mjk0"
@@ -68,7 +69,7 @@ func scriptedSession(t *testing.T, responses ...any) (s *cli.Session, stdout, st
 	t.Cleanup(node.Close)
 	stdout, stderr = new(bytes.Buffer), new(bytes.Buffer)
 	s, err := (&cli.Session{Printer: &cliout.Printer{PrinterFlags: cliout.PrinterFlags{Format: "table"}, Out: stdout, Err: stderr}}).
-		WithTarget(&cli.Target{Config: client.Config{Endpoints: []string{node.URL}, AccessKeyID: "id", Secret: []byte("secret")}})
+		WithTarget(&target.Target{Config: client.Config{Endpoints: []string{node.URL}, AccessKeyID: "id", Secret: []byte("secret")}})
 	if err != nil {
 		t.Fatal(err)
 	}

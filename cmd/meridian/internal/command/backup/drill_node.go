@@ -22,6 +22,7 @@ import (
 	"meridian/cluster/membership/authority"
 	"meridian/cluster/node"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/store"
 	"meridian/store/storepb"
 )
@@ -204,7 +205,7 @@ func (s *scratchNode) serveAPI(o *offlineBackup) error {
 		defer apiServer.Close()
 		return server.Close()
 	})
-	s.session, err = (&cli.Session{Printer: o.Printer}).WithTarget(&cli.Target{Config: client.Config{
+	s.session, err = (&cli.Session{Printer: o.Printer}).WithTarget(&target.Target{Config: client.Config{
 		Endpoints: []string{"http://" + l.Addr().String()}, AccessKeyID: key.ID, Secret: key.Secret,
 	}})
 	return err

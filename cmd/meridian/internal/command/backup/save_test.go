@@ -14,6 +14,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // serveBackup returns a CLI session whose server sends the given content as a backup. Before it ends the response, the
@@ -41,7 +42,7 @@ func serveBackup(t *testing.T, content []byte, partial string, flip byte) *cli.S
 		t.Fatal(err)
 	}
 	t.Cleanup(conn.Close)
-	s := &cli.Session{Printer: &cliout.Printer{Out: io.Discard, Err: io.Discard}, Target: &cli.Target{}}
+	s := &cli.Session{Printer: &cliout.Printer{Out: io.Discard, Err: io.Discard}, Target: &target.Target{}}
 	s.Conn = conn
 	return s
 }

@@ -13,6 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/console"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // attemptTimeout is the default of --timeout. It is short, so that a node that hangs delays a page little, but longer
@@ -76,7 +77,7 @@ forward the same port with ssh -L.`,
 }
 
 func regionSummary(r console.Region) string {
-	if errors.Is(r.Err, cli.ErrNoAccessKey) { // usual for a partner, and the error's advice grants no permission to view
+	if errors.Is(r.Err, target.ErrNoAccessKey) { // usual for a partner, and the error's advice grants no permission to view
 		return r.ID + " is not viewed directly, because there is no access key for it"
 	}
 	if r.Err != nil {

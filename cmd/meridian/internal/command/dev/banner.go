@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // writeBanner prints the running regions and the commands to try next.
@@ -42,7 +42,7 @@ func writeBanner(w io.Writer, l *devregion.Layout, keys []demoKey, o devOptions,
 		}
 		fmt.Fprintf(w, "  %-8s %s and %s: %s\n", "pair", l.Regions[0].ID, l.Regions[1].ID, condition)
 	}
-	if login, _ := cli.SelectLogin(cli.Getenv(cli.RegionVariable)); login != nil { // other commands report the error
+	if login, _ := target.SelectLogin(target.Getenv(target.RegionVariable)); login != nil { // other commands report the error
 		fmt.Fprintf(w, "\n  You are logged in, so without the eval below, COMMANDS GO TO %s.\n", cliout.Printable(login.Region))
 	}
 	first := l.Regions[0].Nodes[0]

@@ -13,25 +13,26 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/store/bounded"
 )
 
 // commandEnviron returns the whole environment of a program that runs under the dev instance. Its KMS calls go to the
 // region r through both APIs. Unless aws is set, it keeps its AWS credentials, which it may need for other services.
-func commandEnviron(r *cli.ReadyRegion, devFile string, aws bool) []string {
-	changes := append(cli.Environ(r),
-		cli.DevFileVariable+"="+devFile,
-		cli.RegionVariable+"=",
-		cli.LoginVariable+"=",
+func commandEnviron(r *target.ReadyRegion, devFile string, aws bool) []string {
+	changes := append(target.Environ(r),
+		target.DevFileVariable+"="+devFile,
+		target.RegionVariable+"=",
+		target.LoginVariable+"=",
 		"AWS_ENDPOINT_URL_KMS="+r.SDKEndpoint(),
 		// A shell does not get this variable, because Python's requests fails on every call once the file is gone.
-		"REQUESTS_CA_BUNDLE="+cli.TrustFile(r.CAFile),
+		"REQUESTS_CA_BUNDLE="+target.TrustFile(r.CAFile),
 	)
-	sts := cli.Getenv("AWS_ENDPOINT_URL_STS")
+	sts := target.Getenv("AWS_ENDPOINT_URL_STS")
 	if aws {
-		changes = append(changes, cli.AWSEnviron(r)...)
+		changes = append(changes, target.AWSEnviron(r)...)
 		changes = append(changes, "AWS_PROFILE=") // the JavaScript SDK prefers it to an access key
-	} else if sts != "" && sts == cli.Getenv("AWS_ENDPOINT_URL_KMS") { // the settings of another deployment
+	} else if sts != "" && sts == target.Getenv("AWS_ENDPOINT_URL_KMS") { // the settings of another deployment
 		changes = append(changes, "AWS_ENDPOINT_URL_STS="+r.SDKEndpoint())
 	}
 	environ := os.Environ()
@@ -59,16 +60,16 @@ func newDevEnvCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			environ := cli.Environ(r)
+			environ := target.Environ(r)
 			if aws {
 				ca, err := bounded.ReadFile(r.CAFile, bounded.MaxConfigBytes)
 				if err != nil {
 					return err
 				}
-				cli.WarnWithoutAWS(c.Context(), c.ErrOrStderr(), r.Endpoints[0], ca)
-				environ = cli.AWSEnviron(r)
+				target.WarnWithoutAWS(c.Context(), c.ErrOrStderr(), r.Endpoints[0], ca)
+				environ = target.AWSEnviron(r)
 			}
-			return cli.WriteExports(c.OutOrStdout(), environ)
+			return target.WriteExports(c.OutOrStdout(), environ)
 		},
 	}
 	c.Flags().StringVar(&region, "region", "", "region to use (default: the first)")
@@ -77,8 +78,8 @@ func newDevEnvCommand() *cobra.Command {
 }
 
 // runningDevRegion returns a region of the running dev instance, or its first region if id is empty.
-func runningDevRegion(id string) (*cli.ReadyRegion, error) {
-	f, err := cli.ReadDevFile()
+func runningDevRegion(id string) (*target.ReadyRegion, error) {
+	f, err := target.ReadDevFile()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, clierr.Fail(
 			clierr.ExitUnavailable, errors.New("no dev instance is running; start one with: meridian dev"),
@@ -87,7 +88,7 @@ func runningDevRegion(id string) (*cli.ReadyRegion, error) {
 	if err != nil {
 		return nil, err
 	}
-	return cli.PickRegion(f, id, "the dev instance")
+	return target.PickRegion(f, id, "the dev instance")
 }
 
 // exitCode returns a program's exit code as a shell reports it: 128 plus the signal number if a signal killed it.

@@ -15,10 +15,10 @@ import (
 
 	"meridian/cluster/base/outfile"
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // defaultDevPort is the first of the consecutive ports that `meridian dev` uses.
@@ -30,8 +30,8 @@ type devRun struct {
 	o        devOptions
 	out, err io.Writer
 	started  time.Time
-	written  *cli.ReadyFile // the last announcement; nil before the first
-	devFile  string         // where it was written
+	written  *target.ReadyFile // the last announcement; nil before the first
+	devFile  string            // where it was written
 
 	pairStatus protocol.PairStatus // at the start; zero without --pair
 
@@ -87,7 +87,7 @@ func (d *devRun) prepare(dir string) error {
 		return err
 	}
 	for _, n := range d.layout.Nodes() {
-		flags := cli.ConfigFlags{File: n.ConfigFile, Set: d.o.set}
+		flags := target.ConfigFlags{File: n.ConfigFile, Set: d.o.set}
 		if _, err := flags.Load(); err != nil {
 			return err
 		}
@@ -104,7 +104,7 @@ func (d *devRun) serve(ctx context.Context) error {
 		if err := d.announceStart(); err != nil {
 			return err
 		}
-		defer os.Remove(cli.StartingDevFile()) // a leftover is harmless once this process has exited
+		defer os.Remove(target.StartingDevFile()) // a leftover is harmless once this process has exited
 	}
 	if err := d.start(ctx); err != nil {
 		return err
@@ -138,32 +138,32 @@ func (d *devRun) serve(ctx context.Context) error {
 // announceStart tells `meridian health` that this instance is starting. It also removes a dev file that has this
 // process's id, which an earlier run in the same container has left behind.
 func (d *devRun) announceStart() error {
-	old, err := cli.ReadPrivateFile(cli.SharedDevFile())
+	old, err := target.ReadPrivateFile(target.SharedDevFile())
 	if err == nil && old.PID == os.Getpid() {
-		if err := os.Remove(cli.SharedDevFile()); err != nil {
+		if err := os.Remove(target.SharedDevFile()); err != nil {
 			return err
 		}
 	}
-	f := &cli.ReadyFile{PID: os.Getpid()}
+	f := &target.ReadyFile{PID: os.Getpid()}
 	for _, r := range d.layout.Regions {
-		f.Regions = append(f.Regions, cli.ReadyRegion{ID: r.ID})
+		f.Regions = append(f.Regions, target.ReadyRegion{ID: r.ID})
 	}
-	return f.WriteDevFile(cli.StartingDevFile())
+	return f.WriteDevFile(target.StartingDevFile())
 }
 
 // announce writes the dev file and, with --ready-file, the ready file. It is called again whenever a server is
 // restarted.
 func (d *devRun) announce() error {
-	f := &cli.ReadyFile{PID: os.Getpid()}
+	f := &target.ReadyFile{PID: os.Getpid()}
 	for _, r := range d.layout.Regions {
-		region := cli.ReadyRegion{
+		region := target.ReadyRegion{
 			ID: r.ID, Account: devregion.Account, CAFile: r.CAFile,
 			AccessKeyID: devregion.AccessKeyID, AccessKeySecret: devregion.AccessKeySecret,
 		}
 		for _, n := range r.Nodes {
 			region.Endpoints = append(region.Endpoints, n.Endpoint())
 			region.HTTPEndpoints = append(region.HTTPEndpoints, n.HTTPEndpoint())
-			region.Nodes = append(region.Nodes, cli.ReadyNode{
+			region.Nodes = append(region.Nodes, target.ReadyNode{
 				ID: n.ID, Endpoint: n.Endpoint(), Ops: n.OpsURL(), PID: d.running[n].PID(), Data: n.DataDir,
 			})
 		}
@@ -208,8 +208,8 @@ func (d *devRun) chooseDevFile() string {
 	if len(d.o.command) > 0 {
 		return private
 	}
-	shared := cli.SharedDevFile()
-	other, err := cli.ReadPrivateFile(shared)
+	shared := target.SharedDevFile()
+	other, err := target.ReadPrivateFile(shared)
 	if err != nil || !other.Alive() || other.PID == 0 || d.written.SameProcesses(other) {
 		return shared
 	}
@@ -217,7 +217,7 @@ func (d *devRun) chooseDevFile() string {
 		d.err,
 		"Another dev instance is running, and meridian commands still use it by default. To use "+
 			"this one:\n  export %s=%s\n",
-		cli.DevFileVariable, cliout.ShellQuote(private),
+		target.DevFileVariable, cliout.ShellQuote(private),
 	)
 	return private
 }
@@ -260,7 +260,7 @@ func (d *devRun) loop(ctx context.Context) error {
 	restarts := make(chan *devregion.Node)
 	commandEnded := make(chan error, 1)
 	if len(d.o.command) > 0 {
-		if strings.EqualFold(cli.Getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), "true") {
+		if strings.EqualFold(target.Getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), "true") {
 			fmt.Fprintln(d.err, "Warning: AWS_IGNORE_CONFIGURED_ENDPOINT_URLS is set, so AWS clients call AWS itself")
 		}
 		environ := commandEnviron(&d.written.Regions[0], d.devFile, d.o.aws)

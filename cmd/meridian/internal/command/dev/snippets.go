@@ -10,6 +10,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/internal/target"
 )
 
 func newDevSnippetsCommand() *cobra.Command {
@@ -33,7 +34,7 @@ func newDevSnippetsCommand() *cobra.Command {
 }
 
 // writeSnippets prints one short program for each official client.
-func writeSnippets(w io.Writer, r *cli.ReadyRegion) error {
+func writeSnippets(w io.Writer, r *target.ReadyRegion) error {
 	first := r.Endpoints[0]
 	values := map[string]string{
 		"ID": r.AccessKeyID, "Secret": r.AccessKeySecret, "Region": r.ID, "Account": r.Account, "CA": r.CAFile,

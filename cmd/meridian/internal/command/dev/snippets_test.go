@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // The programs that "meridian dev snippets" prints are identical to the code blocks in the manual. The manual only links
@@ -42,7 +42,7 @@ func TestSnippetsMatchTheManual(t *testing.T) {
 		}
 	}
 	var printed bytes.Buffer
-	region := cli.ReadyRegion{ID: "r", Endpoints: []string{"https://h:1"}, HTTPEndpoints: []string{"http://h:2"}}
+	region := target.ReadyRegion{ID: "r", Endpoints: []string{"https://h:1"}, HTTPEndpoints: []string{"http://h:2"}}
 	if err := writeSnippets(&printed, &region); err != nil {
 		t.Fatal(err)
 	}

@@ -16,6 +16,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/store/seal"
 	"meridian/store/textfile"
 )
@@ -111,7 +112,7 @@ func requireHolder(r *kms.KeyringReport, source, keyID string) (*protocol.KeyHol
 // hostHolder returns a key of this host's node that is a current holder: the one at seal.path, or else the node key.
 func hostHolder(ctx context.Context, r *kms.KeyringReport) (seal.Holder, error) {
 	const remedy = "pass --holder FILE with a shared or recovery key of "
-	cfg, _, err := cli.LoadHostConfig()
+	cfg, _, err := target.LoadHostConfig()
 	switch {
 	case err != nil:
 		return seal.Holder{}, err

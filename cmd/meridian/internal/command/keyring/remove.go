@@ -15,6 +15,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // removeView is the result of `meridian seal remove`.
@@ -173,7 +174,7 @@ func (r *removal) remove(ctx context.Context, s *cli.Session, name string) error
 // warnIfOnHost warns if the kept key is at this host's seal.path. It prints nothing if that file cannot be read,
 // because --keep then has the key from elsewhere.
 func warnIfOnHost(s *cli.Session, kept *protocol.KeyHolder) {
-	cfg, _, err := cli.LoadHostConfig()
+	cfg, _, err := target.LoadHostConfig()
 	if err != nil || cfg == nil {
 		return
 	}

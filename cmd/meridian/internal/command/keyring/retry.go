@@ -8,6 +8,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/config"
+	"meridian/cmd/meridian/internal/target"
 )
 
 func newRetryCommand() *cobra.Command {
@@ -25,7 +26,7 @@ again within 30 seconds. If it fails, the HSM has counted one more failed login.
 }
 
 func retryLogin(c *cobra.Command, _ []string) error {
-	cfg, _, err := cli.LoadHostConfig()
+	cfg, _, err := target.LoadHostConfig()
 	switch {
 	case err != nil:
 		return err

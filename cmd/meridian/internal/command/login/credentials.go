@@ -17,11 +17,12 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/signin"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/store/durable"
 )
 
 // caPath returns the path of the file with a login's CAs. A login to another deployment never changes that file.
-func caPath(l *signin.Login) string { return cli.LoginDir().Path(filepath.Join(l.CADir, "ca.pem")) }
+func caPath(l *signin.Login) string { return target.LoginDir().Path(filepath.Join(l.CADir, "ca.pem")) }
 
 // writeCAFiles stores the regions' CAs for other tools, which read them only from files.
 func writeCAFiles(l *signin.Login) error {
@@ -29,10 +30,10 @@ func writeCAFiles(l *signin.Login) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	ca := cli.LoginRegion(&l.Settings, l.Region).CA
+	ca := target.LoginRegion(&l.Settings, l.Region).CA
 	return cmp.Or(
 		durable.WriteFile(path, []byte(ca), 0o644),
-		durable.WriteFile(cli.TrustFile(path), cli.TrustBundle([]byte(ca)), 0o644),
+		durable.WriteFile(target.TrustFile(path), target.TrustBundle([]byte(ca)), 0o644),
 	)
 }
 
@@ -62,7 +63,7 @@ deployment when you log in to another.`,
 }
 
 func printCredentials(p *cliout.Printer, regionID string, aws bool) error {
-	all, err := cli.LoginDir().ReadLogins()
+	all, err := target.LoginDir().ReadLogins()
 	if err != nil {
 		return err
 	}
@@ -78,13 +79,13 @@ func printCredentials(p *cliout.Printer, regionID string, aws bool) error {
 	if err != nil {
 		return err
 	}
-	if cli.Getenv(cli.DevFileVariable) != "" {
+	if target.Getenv(target.DevFileVariable) != "" {
 		p.WarnAlways("these credentials are for %s, not for the dev instance", l.Name)
-	} else if variable := cli.VariableBesides(l); variable != "" && regionID == "" {
+	} else if variable := target.VariableBesides(l); variable != "" && regionID == "" {
 		p.WarnAlways("these credentials are for %s, not for the deployment in %s", l.Name, variable)
 	}
 	switch {
-	case len(all) == 1 || regionID != "" || cli.Getenv(cli.LoginVariable) != "":
+	case len(all) == 1 || regionID != "" || target.Getenv(target.LoginVariable) != "":
 	case l != all[0]:
 		p.WarnAlways("this terminal stays with %s, whose settings it has loaded. For your latest login, pass --region %s",
 			l.Name, all[0].Region)
@@ -94,7 +95,7 @@ func printCredentials(p *cliout.Printer, regionID string, aws bool) error {
 	if aws {
 		return writeProcessCredentials(p.Out, session)
 	}
-	region := cli.LoginRegion(&l.Settings, cmp.Or(regionID, l.Region))
+	region := target.LoginRegion(&l.Settings, cmp.Or(regionID, l.Region))
 	if region.CA != "" {
 		region.CAFile = caPath(l)
 	}
@@ -109,10 +110,10 @@ func writeProcessCredentials(w io.Writer, s client.Session) error {
 	}{1, s.AccessKeyID, string(s.Secret), s.Token, s.Expires.UTC()})
 }
 
-func writeExports(w io.Writer, r *cli.ReadyRegion, s client.Session) error {
+func writeExports(w io.Writer, r *target.ReadyRegion, s client.Session) error {
 	r.AccessKeyID = s.AccessKeyID
 	r.AccessKeySecret = string(s.Secret)
-	return cli.WriteExports(w, append(cli.Environ(r),
+	return target.WriteExports(w, append(target.Environ(r),
 		protocol.EnvSecurityToken+"="+s.Token,
 		"ALICLOUD_SECURITY_TOKEN="+s.Token,
 	))

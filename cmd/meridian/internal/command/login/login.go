@@ -18,6 +18,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/signin"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/store/bounded"
 	"meridian/store/textfile"
 )
@@ -86,7 +87,7 @@ the session ends.`,
 }
 
 func (f *loginFlags) run(ctx context.Context, p *cliout.Printer, args []string) error {
-	dir := cli.LoginDir()
+	dir := target.LoginDir()
 	region := regionOrDefault(f.region)
 	last, err := readSettings(dir, args, region)
 	if err != nil {
@@ -117,14 +118,14 @@ func (f *loginFlags) run(ctx context.Context, p *cliout.Printer, args []string) 
 	if err != nil {
 		return fmt.Errorf("cannot store the session: %w", err)
 	}
-	if name := cli.CredentialsVariable(); name != "" {
+	if name := target.CredentialsVariable(); name != "" {
 		p.WarnAlways("commands ignore this session while %s is set", name)
-	} else if cli.Getenv(cli.DevFileVariable) != "" {
-		p.WarnAlways("commands ignore this session while %s is set", cli.DevFileVariable)
-	} else if name := cli.Getenv(cli.LoginVariable); name != "" && name != l.Name {
-		p.WarnAlways("commands ignore this session while %s is %s", cli.LoginVariable, name)
+	} else if target.Getenv(target.DevFileVariable) != "" {
+		p.WarnAlways("commands ignore this session while %s is set", target.DevFileVariable)
+	} else if name := target.Getenv(target.LoginVariable); name != "" && name != l.Name {
+		p.WarnAlways("commands ignore this session while %s is %s", target.LoginVariable, name)
 	}
-	if name := cli.VariableBesides(l); name != "" {
+	if name := target.VariableBesides(l); name != "" {
 		p.WarnAlways(`this terminal stays with the deployment in %s. To switch, run: `+
 			`eval "$(meridian credentials --region %s)"`, name, l.Region)
 	}
@@ -137,7 +138,7 @@ func (f *loginFlags) run(ctx context.Context, p *cliout.Printer, args []string) 
 
 // store saves a login with its CA files, and says so if that changes where commands go by default.
 func store(p *cliout.Printer, settings signin.Settings, chosen string, in *cli.SignedIn) (*signin.Login, error) {
-	dir := cli.LoginDir()
+	dir := target.LoginDir()
 	earlier, _ := dir.ReadLogins() // ReadLogin has the same error
 	before, err := dir.ReadLogin()
 	if err != nil {
@@ -162,7 +163,7 @@ func store(p *cliout.Printer, settings signin.Settings, chosen string, in *cli.S
 	case before != nil && (before.Name != l.Name || before.Region != l.Region):
 		p.WarnAlways("the default in all terminals is now %s (login %s), and no longer %s (login %s). To keep a "+
 			"terminal on one deployment, set %s or %s",
-			l.Region, l.Name, before.Region, before.Name, cli.RegionVariable, cli.LoginVariable)
+			l.Region, l.Name, before.Region, before.Name, target.RegionVariable, target.LoginVariable)
 	case !before.IsActive():
 		p.Warn("The default in all terminals is now %s (login %s).", l.Region, l.Name)
 	}

@@ -10,6 +10,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // logoutResult is the result of `meridian logout`.
@@ -42,7 +43,7 @@ Logins to other deployments stay, but none of them becomes the default.`,
 			if err != nil {
 				return err
 			}
-			if name := cli.CredentialsVariable(); name != "" {
+			if name := target.CredentialsVariable(); name != "" {
 				p.WarnAlways("commands still have credentials while %s is set", name)
 			}
 			return p.Value(result, func(w io.Writer) {
@@ -62,7 +63,7 @@ Logins to other deployments stay, but none of them becomes the default.`,
 
 // logOut deletes the session of the selected login, or all logins if their file is unusable.
 func logOut(p *cliout.Printer, region string, forget bool) (logoutResult, error) {
-	dir := cli.LoginDir()
+	dir := target.LoginDir()
 	all, err := dir.ReadLogins()
 	if err != nil {
 		return logoutResult{WasLoggedIn: true}, dir.DeleteLogins()
@@ -82,12 +83,12 @@ func logOut(p *cliout.Printer, region string, forget bool) (logoutResult, error)
 	if err != nil {
 		return logoutResult{}, err
 	}
-	others, err := cli.Logins()
+	others, err := target.Logins()
 	if len(others) > 0 {
-		p.WarnAlways("you are still logged in to %s", cli.LoginNames(others))
+		p.WarnAlways("you are still logged in to %s", target.LoginNames(others))
 		if l == all[0] {
 			p.Warn("No login is the default now. Select one with --region, %s or %s.",
-				cli.RegionVariable, cli.LoginVariable)
+				target.RegionVariable, target.LoginVariable)
 		}
 	}
 	return logoutResult{wasLoggedIn, l.Name}, err

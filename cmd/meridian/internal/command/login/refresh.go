@@ -11,6 +11,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/signin"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // refreshTimeout limits how long updating the settings delays a login.
@@ -48,7 +49,7 @@ func (r *refresher) refresh(ctx context.Context, id string) error {
 }
 
 func (r *refresher) open(region signin.Region) (*cli.Session, error) {
-	return (&cli.Session{Printer: r.printer}).WithTarget(&cli.Target{Config: client.Config{
+	return (&cli.Session{Printer: r.printer}).WithTarget(&target.Target{Config: client.Config{
 		Endpoints: region.Endpoints,
 		CA:        []byte(region.CA),
 		Session:   func() (client.Session, error) { return r.session, nil },
@@ -89,7 +90,7 @@ func (r *refresher) replacePartner(ctx context.Context, s *cli.Session, own sign
 		return nil
 	}
 	d := trust.Find(trust.Partner)
-	partner := signin.Region{ID: d.ID, Endpoints: slices.DeleteFunc(d.Endpoints, cli.LacksTLS), CA: d.CA}
+	partner := signin.Region{ID: d.ID, Endpoints: slices.DeleteFunc(d.Endpoints, target.LacksTLS), CA: d.CA}
 	if len(partner.Endpoints) == 0 {
 		return fmt.Errorf("the region knows no endpoint of its partner %s", trust.Partner)
 	}

@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/signin"
+	"meridian/cmd/meridian/internal/target"
 )
 
 func addRegionFlag(c *cobra.Command, region *string) {
@@ -17,18 +17,18 @@ func addRegionFlag(c *cobra.Command, region *string) {
 			"MERIDIAN_ENDPOINT, or the latest)")
 }
 
-func regionOrDefault(flag string) string { return cmp.Or(flag, cli.Getenv(cli.RegionVariable)) }
+func regionOrDefault(flag string) string { return cmp.Or(flag, target.Getenv(target.RegionVariable)) }
 
 // pickLogin returns the selected login, which may be logged out, or nil if there is no login at all.
 func pickLogin(all []*signin.Login, region string) (*signin.Login, error) {
-	l, err := cli.PickLogin(all, region)
+	l, err := target.PickLogin(all, region)
 	switch {
 	case err != nil, len(all) == 0:
 		return nil, err
 	case l == nil:
 		return nil, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
 			"no login has a region %q; available logins: %s. To add one, run meridian login SETTINGS",
-			region, cli.LoginNames(all)))
+			region, target.LoginNames(all)))
 	}
 	return l, checkRegion(&l.Settings, region)
 }
@@ -38,8 +38,8 @@ func checkRegion(s *signin.Settings, region string) error {
 	switch {
 	case region == "", s.HasRegion(region):
 		return nil
-	case region == cli.Getenv(cli.RegionVariable):
-		return clierr.Wrap(cli.ErrLoginLacksRegion(s, region), "%s: ", cli.RegionVariable)
+	case region == target.Getenv(target.RegionVariable):
+		return clierr.Wrap(target.ErrLoginLacksRegion(s, region), "%s: ", target.RegionVariable)
 	}
-	return cli.ErrLoginLacksRegion(s, region)
+	return target.ErrLoginLacksRegion(s, region)
 }

@@ -15,6 +15,7 @@ import (
 	"meridian/cluster/migrate/remote"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // deniedSession returns a session whose region denies every call.
@@ -33,7 +34,7 @@ func failingSession(t *testing.T, stderr io.Writer, status int, body string) *cl
 		t.Fatal(err)
 	}
 	t.Cleanup(conn.Close)
-	s := &cli.Session{Printer: &cliout.Printer{Err: stderr}, Target: &cli.Target{}}
+	s := &cli.Session{Printer: &cliout.Printer{Err: stderr}, Target: &target.Target{}}
 	s.Conn = conn
 	s.ConvertError = func(err error, node string) error { return cli.CallError(err, node, "", time.Now()) }
 	return s

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"meridian/cluster/migrate/table"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/crypto"
 )
 
@@ -46,7 +46,7 @@ func (f *regionFlags) holdsSecret(name, value string) bool {
 	}
 	value = strings.TrimRight(value, "\r\n")
 	equalsValue := func(s crypto.Secret) bool { return value == string(s) && value != "" }
-	if cli.IsSecretVariable(name) || slices.ContainsFunc(f.secrets, equalsValue) {
+	if target.IsSecretVariable(name) || slices.ContainsFunc(f.secrets, equalsValue) {
 		return true
 	}
 	return table.IsURL(value) && table.HasPassword(value)

@@ -18,6 +18,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // plannableMethod is a transfer method that can also plan a run.
@@ -204,7 +205,7 @@ func (f *methodFlags) open(ctx context.Context, c *cobra.Command, p *cliout.Prin
 	if len(f.contexts) > 0 {
 		w.options["contexts"] = journal.RedactValues(f.contexts)
 	}
-	if login := cli.Getenv(cli.LoginVariable); login != "" { // it decides which deployment a region id means
+	if login := target.Getenv(target.LoginVariable); login != "" { // it decides which deployment a region id means
 		w.options["login"] = login
 	}
 	if len(f.skip) > 0 {

@@ -14,6 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/signin"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/crypto"
 )
 
@@ -55,8 +56,8 @@ type regionFlags struct {
 	isCredential func(name, value string) bool
 	keySources   map[string]string // region id -> origin of its access key, for error messages
 	secrets      []crypto.Secret   // of both access keys, or the path of a token, to withhold them from a program
-	source       *cli.Target       // set once that region is open
-	destination  *cli.Target       // likewise
+	source       *target.Target    // set once that region is open
+	destination  *target.Target    // likewise
 	startTimeout time.Duration     // overrides remote.DefaultStartTimeout if positive
 }
 
@@ -98,7 +99,7 @@ func (f *regionFlags) open(
 	ctx context.Context, c *cobra.Command, p *cliout.Printer, ids ...string,
 ) ([]*remote.Region, error) {
 	targets, err := f.targets(ctx, c, ids...)
-	if errors.Is(err, cli.ErrNoEndpoint) && len(ids) > 1 {
+	if errors.Is(err, target.ErrNoEndpoint) && len(ids) > 1 {
 		return nil, clierr.UsageError(
 			"run this command on a host of a region that trusts the other one (meridian region trust), pass --regions " +
 				"FILE that describes both, or start a dev instance that runs them",
@@ -136,20 +137,20 @@ func (f *regionFlags) identify(ctx context.Context, regions ...*remote.Region) e
 }
 
 // targets finds the endpoints and credentials of regions.
-func (f *regionFlags) targets(ctx context.Context, c *cobra.Command, ids ...string) ([]*cli.Target, error) {
-	flags := cli.ClientFlags{RegionsFile: f.regionsFile, Signature: f.signature, Timeout: f.timeout}
+func (f *regionFlags) targets(ctx context.Context, c *cobra.Command, ids ...string) ([]*target.Target, error) {
+	flags := target.ClientFlags{RegionsFile: f.regionsFile, Signature: f.signature, Timeout: f.timeout}
 	return cli.NewResolver(&flags, c.InOrStdin()).Targets(ctx, ids...)
 }
 
 // newRegion returns the client for one region and remembers its credentials.
-func (f *regionFlags) newRegion(id string, t *cli.Target, p *cliout.Printer) (*remote.Region, error) {
+func (f *regionFlags) newRegion(id string, t *target.Target, p *cliout.Printer) (*remote.Region, error) {
 	if f.keySources == nil {
 		f.keySources = map[string]string{}
 	}
 	f.keySources[id] = t.KeySource
 	f.secrets = append(f.secrets, t.Secret)
 	if t.Workload != nil {
-		sessionDir := cli.Getenv(signin.DirVariable)
+		sessionDir := target.Getenv(signin.DirVariable)
 		f.secrets = append(f.secrets, crypto.Secret(t.Workload.TokenFile), crypto.Secret(sessionDir))
 	}
 	r, err := remote.NewRegion(id, t.Config)

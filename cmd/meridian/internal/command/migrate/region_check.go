@@ -9,11 +9,12 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/crypto"
 )
 
 // openSession returns a session for lookups in one of the transfer's regions, which is closed with the transfer.
-func (w *transfer) openSession(p *cliout.Printer, t *cli.Target) (*cli.Session, error) {
+func (w *transfer) openSession(p *cliout.Printer, t *target.Target) (*cli.Session, error) {
 	s, err := (&cli.Session{Printer: p}).WithTarget(t)
 	if err != nil {
 		return nil, err
@@ -24,7 +25,7 @@ func (w *transfer) openSession(p *cliout.Printer, t *cli.Target) (*cli.Session, 
 
 // addRegionCheck makes the transfer warn of regions that may not decrypt its rows. The regions of the old keys count
 // only between the two regions of a pair: keyComparison covers one region, and any other move is meant to leave them.
-func (w *transfer) addRegionCheck(ctx context.Context, destination *cli.Session, source *cli.Target) error {
+func (w *transfer) addRegionCheck(ctx context.Context, destination *cli.Session, source *target.Target) error {
 	w.check = &kms.MoveCheck{Destination: &destination.Client, Warn: destination.WarnAlways}
 	if source == nil || w.from.ID == w.to.ID || !w.to.IsMeridian() ||
 		!slices.Contains(destination.PartnerIDs(ctx), w.from.ID) {

@@ -18,6 +18,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // recordFlags select the region in whose audit log a report's digest is recorded.
@@ -72,9 +73,9 @@ func (f *recordFlags) record(
 func (f *recordFlags) send(
 	ctx context.Context, c *cobra.Command, region, digest string,
 ) (resp kms.ResponseInfo, err error) {
-	flags := cli.ClientFlags{RegionsFile: f.regionsFile, Timeout: client.DefaultTimeout}
+	flags := target.ClientFlags{RegionsFile: f.regionsFile, Timeout: client.DefaultTimeout}
 	targets, err := cli.NewResolver(&flags, c.InOrStdin()).Targets(ctx, region)
-	if errors.Is(err, cli.ErrNoEndpoint) {
+	if errors.Is(err, target.ErrNoEndpoint) {
 		return resp, clierr.UsageError(
 			"run this command on a host of that region or of a region that trusts it, or pass " +
 				"--regions FILE that describes it",

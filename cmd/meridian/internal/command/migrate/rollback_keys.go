@@ -17,6 +17,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/target"
 )
 
 func (f *rollbackFlags) forceAdvice() string { return "pass --force to " + f.words().verb + " anyway" }
@@ -105,7 +106,7 @@ func reversedGroups(groups []journal.GroupCount) []journal.GroupCount {
 // isNotConfigured reports whether an error from looking up a region comes from this machine's setup, and not from an
 // outage or an interruption.
 func isNotConfigured(err error) bool {
-	isOutage := clierr.ExitCode(err) == clierr.ExitUnavailable && !errors.Is(err, cli.ErrDevDied)
+	isOutage := clierr.ExitCode(err) == clierr.ExitUnavailable && !errors.Is(err, target.ErrDevDied)
 	return err != nil && !isOutage && !errors.Is(err, context.Canceled)
 }
 

@@ -18,6 +18,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // tableFlags select a database table that holds data keys.
@@ -182,7 +183,7 @@ func (f *tableFlags) open(ctx context.Context, p *cliout.Printer) (*table.Table,
 // every user of the machine can read a command line.
 func databaseURL(text string) (string, error) {
 	if name, ok := strings.CutPrefix(text, "env://"); ok {
-		value := cli.Getenv(name)
+		value := target.Getenv(name)
 		if value == "" {
 			return "", clierr.UsageError("--db: environment variable %s is not set", name)
 		}
@@ -194,7 +195,7 @@ func databaseURL(text string) (string, error) {
 			return "", clierr.UsageError("--db: %w", err)
 		}
 		defer file.Close()
-		value, err := cli.ReadSecretFrom(file, path)
+		value, err := target.ReadSecretFrom(file, path)
 		return string(value), err
 	}
 	if table.HasPassword(text) {

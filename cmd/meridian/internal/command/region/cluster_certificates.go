@@ -16,6 +16,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/store/bounded"
 	"meridian/store/textfile"
 )
@@ -96,7 +97,7 @@ keep working until that expires. If it cannot, the import fails unless you pass
 		view, err := s.ImportAuthority(ctx, ca, dryRun)
 		if view.BridgeEnd != "" {
 			s.WarnAlways("clients that trust only a replaced root CA work until %s. %s",
-				cliout.FormatDate(view.BridgeEnd), cli.NewRootAdvice)
+				cliout.FormatDate(view.BridgeEnd), target.NewRootAdvice)
 		}
 		return printReissued(s, err, view,
 			"the CA would be imported",

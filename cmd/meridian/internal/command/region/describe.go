@@ -8,6 +8,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // descriptionView is the result of `meridian region describe`. It has the form of a regions file with one region.
@@ -26,7 +27,7 @@ func newRegionDescribeCommand(v *cli.APICommand) *cobra.Command {
 that "meridian region trust" and --regions read. The output contains no secrets
 unless you pass --with-access-key, which adds the access key that this command
 uses.`,
-		Example: "  meridian region describe > sh-prod.region\n  " + cli.CreateUserCommand,
+		Example: "  meridian region describe > sh-prod.region\n  " + target.CreateUserCommand,
 		Args:    cli.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {

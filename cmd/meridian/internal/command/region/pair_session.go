@@ -14,6 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/pairing"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // pairSession is the part of `region pair` and `region rejoin` that calls both regions as root.
@@ -109,12 +110,12 @@ func (p *pairSession) link(ctx context.Context) error {
 
 // pairOutcome describes a pair that has become ready.
 type pairOutcome struct {
-	Ready         bool                `json:"ready"`
-	Local         protocol.PairCounts `json:"local"`                     // stays in this region
-	PartnerLocal  protocol.PairCounts `json:"partner_local"`             // stays in the partner
-	Differences   []string            `json:"differences,omitempty"`     // of the regions' settings
-	AccessKeyFile cli.AccessKeyFile   `json:"access_key_file,omitempty"` // stores this host's access key for the partner
-	User          string              `json:"user,omitempty"`            // whose access key that is
+	Ready         bool                 `json:"ready"`
+	Local         protocol.PairCounts  `json:"local"`                     // stays in this region
+	PartnerLocal  protocol.PairCounts  `json:"partner_local"`             // stays in the partner
+	Differences   []string             `json:"differences,omitempty"`     // of the regions' settings
+	AccessKeyFile target.AccessKeyFile `json:"access_key_file,omitempty"` // stores this host's access key for the partner
+	User          string               `json:"user,omitempty"`            // whose access key that is
 
 	unusableKeys int  // see protocol.PairStatus.UnusableKeys
 	isCorrupt    bool // one of the regions cannot repair its state
@@ -134,7 +135,7 @@ func (p *pairSession) finish(ctx context.Context) (pairOutcome, error) {
 	}
 	outcome.unusableKeys = max(here.UnusableKeys, there.UnusableKeys)
 	outcome.isCorrupt = here.Corrupt || there.Corrupt
-	file := cli.AccessKeyFileFor(p.Here.ID, p.There.ID)
+	file := target.AccessKeyFileFor(p.Here.ID, p.There.ID)
 	if !p.here.Target.IsHostNode() && !file.Exists() {
 		return outcome, nil
 	}
@@ -164,8 +165,8 @@ func (p *pairSession) awaitWithBar(ctx context.Context) (here, there protocol.Pa
 
 // storeHostUser saves the other region on this host, with the access key of the host's user there in place of any
 // other. It returns the user's name.
-func (p *pairSession) storeHostUser(ctx context.Context, file cli.AccessKeyFile) (string, error) {
-	if err := cli.SaveTrustedRegion(p.Here.ID, p.other); err != nil {
+func (p *pairSession) storeHostUser(ctx context.Context, file target.AccessKeyFile) (string, error) {
+	if err := target.SaveTrustedRegion(p.Here.ID, p.other); err != nil {
 		return "", err
 	}
 	user, err := newHostUser(p.Here.ID, p.there)

@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // NewCommand returns `meridian region` with its subcommands.
@@ -17,7 +18,7 @@ func NewCommand() *cobra.Command {
 Trust alone lets data keys move. They arrive from other regions encrypted under
 this region's transport key. A region exports data keys only to regions that it
 trusts or that its configuration allows (peers, export.allow).`,
-		Example: "  " + pairPipeline + "\n  " + cli.TrustCommand,
+		Example: "  " + pairPipeline + "\n  " + target.TrustCommand,
 	}
 	v.AddTo(c)
 	c.AddCommand(

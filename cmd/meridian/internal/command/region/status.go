@@ -15,6 +15,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/regionstatus"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // NewStatusCommand returns `meridian status`. With --ops the command opens no API session, so that it needs neither an
@@ -136,7 +137,7 @@ func statusTargets(ctx context.Context, s *cli.Session, v *cli.APICommand) []reg
 	if known == nil {
 		return []regionstatus.Target{{ID: s.Target.ID(), Session: s}}
 	}
-	regions := []cli.ReadyRegion{*known}
+	regions := []target.ReadyRegion{*known}
 	if v.Flags.Region == "" && len(v.Flags.Endpoints) == 0 && !s.Target.IsHostNode() {
 		regions = s.Target.File.Regions
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/target"
 )
 
 func TestRotateDryRunSaysThatNothingWasRotated(t *testing.T) {
@@ -23,7 +23,7 @@ func TestRotateDryRunSaysThatNothingWasRotated(t *testing.T) {
 	}))
 	defer node.Close()
 	t.Setenv("HOME", t.TempDir())
-	t.Setenv(cli.DirVariable, t.TempDir())
+	t.Setenv(target.DirVariable, t.TempDir())
 	t.Setenv("ALIBABA_CLOUD_ACCESS_KEY_ID", "id")
 	t.Setenv("ALIBABA_CLOUD_ACCESS_KEY_SECRET", "secret")
 

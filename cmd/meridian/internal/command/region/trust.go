@@ -13,15 +13,16 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/regionstatus"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // trustView is the result of `meridian region trust`.
 type trustView struct {
-	Pins          []trustPin        `json:"pins"`
-	AccessKeyFile cli.AccessKeyFile `json:"access_key_file,omitempty"` // stores the other region's access key
-	User          string            `json:"user,omitempty"`            // whose access key that is
-	Linked        bool              `json:"linked,omitempty"`          // the regions can replicate keys to each other
-	DryRun        bool              `json:"dry_run"`
+	Pins          []trustPin           `json:"pins"`
+	AccessKeyFile target.AccessKeyFile `json:"access_key_file,omitempty"` // stores the other region's access key
+	User          string               `json:"user,omitempty"`            // whose access key that is
+	Linked        bool                 `json:"linked,omitempty"`          // the regions can replicate keys to each other
+	DryRun        bool                 `json:"dry_run"`
 }
 
 // trustPin says that Region trusts another region, with the transport key, endpoints and CA in Trusts.
@@ -64,7 +65,7 @@ access key.
 --replicas also links the two regions, so that "meridian key replica add" works
 between them. It needs --both, and the root access key of each region. Link them
 again after either has been restored or has rotated its transport key.`,
-		Example: "  " + cli.CreateUserCommand + "\n  " + cli.LinkCommand + `
+		Example: "  " + target.CreateUserCommand + "\n  " + target.LinkCommand + `
   meridian region trust https://10.0.2.11:9410 --create-user --other-ca sh.crt \
     --other-access-key-id root --other-secret-file sh.secret`,
 		Args: cobra.ExactArgs(1),
@@ -108,7 +109,7 @@ func (f *trustFlags) commit(ctx context.Context, s *cli.Session, pins []trustPin
 	home := pins[0].Region
 	other := pins[0].Trusts
 	view := trustView{Pins: pins, Linked: f.replicas, DryRun: f.dryRun}
-	var key cli.StoredAccessKey
+	var key target.StoredAccessKey
 	var user *hostUser
 	var err error
 	if remote != nil {
@@ -116,7 +117,7 @@ func (f *trustFlags) commit(ctx context.Context, s *cli.Session, pins []trustPin
 		if err != nil {
 			return clierr.Wrap(err, "region %s: ", other.ID)
 		}
-		view.AccessKeyFile = cli.AccessKeyFileFor(home, other.ID)
+		view.AccessKeyFile = target.AccessKeyFileFor(home, other.ID)
 		view.User = key.User
 	}
 	if err := f.apply(ctx, pins); err != nil {
@@ -142,7 +143,7 @@ func (f *trustFlags) commit(ctx context.Context, s *cli.Session, pins []trustPin
 		}
 	}
 	if !f.dryRun && (remote != nil || s.Target.IsHostNode()) {
-		if err := cli.SaveTrustedRegion(home, other); err != nil {
+		if err := target.SaveTrustedRegion(home, other); err != nil {
 			s.WarnAlways("--failover %s may not work on this host: %v", other.ID, err)
 		}
 	}
@@ -153,7 +154,7 @@ func (f *trustFlags) commit(ctx context.Context, s *cli.Session, pins []trustPin
 // root's, the key has only its user's name so far, and the user to provision is returned too.
 func (f *trustFlags) planAccessKey(
 	ctx context.Context, home string, remote *cli.Session,
-) (cli.StoredAccessKey, *hostUser, error) {
+) (target.StoredAccessKey, *hostUser, error) {
 	if !f.createUser {
 		if key, err := remote.OwnAccessKey(ctx); err != nil || !key.Root {
 			return key, nil, err
@@ -161,16 +162,16 @@ func (f *trustFlags) planAccessKey(
 	}
 	user, err := newHostUser(home, remote)
 	if err != nil {
-		return cli.StoredAccessKey{}, nil, err
+		return target.StoredAccessKey{}, nil, err
 	}
 	_, err = user.check(ctx)
-	return cli.StoredAccessKey{User: user.name}, user, err
+	return target.StoredAccessKey{User: user.name}, user, err
 }
 
 // replaceAccessKey writes the access key of a region to file. It warns if the file had a key that stays valid.
 // isProvisioned says that the key is now its user's only one.
 func replaceAccessKey(
-	s *cli.Session, region string, file cli.AccessKeyFile, key cli.StoredAccessKey, isProvisioned bool,
+	s *cli.Session, region string, file target.AccessKeyFile, key target.StoredAccessKey, isProvisioned bool,
 ) error {
 	previous, errPrevious := file.Read() // a file that cannot be read is replaced all the same
 	if err := file.Write(key); err != nil {

@@ -10,6 +10,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // regionsView is the result of `meridian region list`.
@@ -19,13 +20,13 @@ type regionsView struct {
 }
 
 type knownRegion struct {
-	ID            string            `json:"id"`
-	Source        string            `json:"source"` // "trust", or "peers" if from the configuration
-	TransportKey  string            `json:"transport_key,omitempty"`
-	Endpoints     []string          `json:"endpoints,omitempty"`
-	AccessKeyFile cli.AccessKeyFile `json:"access_key_file,omitempty"` // on this host
-	Linked        bool              `json:"linked"`                    // keys can be replicated
-	Paired        bool              `json:"paired,omitempty"`          // the region is this one's partner
+	ID            string               `json:"id"`
+	Source        string               `json:"source"` // "trust", or "peers" if from the configuration
+	TransportKey  string               `json:"transport_key,omitempty"`
+	Endpoints     []string             `json:"endpoints,omitempty"`
+	AccessKeyFile target.AccessKeyFile `json:"access_key_file,omitempty"` // on this host
+	Linked        bool                 `json:"linked"`                    // keys can be replicated
+	Paired        bool                 `json:"paired,omitempty"`          // the region is this one's partner
 }
 
 // newRegionListCommand returns `meridian region list`, which lists the trusted regions and the configured peers.
@@ -52,7 +53,7 @@ func newRegionListCommand(v *cli.APICommand) *cobra.Command {
 			view.Regions = append(view.Regions, knownRegion{ID: id, Source: "peers"})
 		}
 		if len(view.Regions) == 0 {
-			s.Hint("To trust the region that runs on HOST: %s", cli.CreateUserCommand)
+			s.Hint("To trust the region that runs on HOST: %s", target.CreateUserCommand)
 		}
 		header := []string{"REGION", "BY", "TRANSPORT KEY", "ACCESS KEY", "ENDPOINTS", "LINKED"}
 		return cliout.Rows(s.Printer, view, view.Regions, header, knownRegion.row)
@@ -77,8 +78,8 @@ func (r knownRegion) row() []string {
 }
 
 // storedKeyFile returns the file in which this host stores the access key of region otherID, or "" if there is none.
-func storedKeyFile(localID, otherID string) cli.AccessKeyFile {
-	if file := cli.AccessKeyFileFor(localID, otherID); file.Exists() {
+func storedKeyFile(localID, otherID string) target.AccessKeyFile {
+	if file := target.AccessKeyFileFor(localID, otherID); file.Exists() {
 		return file
 	}
 	return ""

@@ -17,6 +17,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // otherRegionFlags are the --other-* flags of `region trust`, `pair` and `rejoin`. They supply or override details of the
@@ -117,7 +118,7 @@ func (f *otherRegionFlags) readDescription(source, localID string, in io.Reader)
 		}
 	}
 	d, err := r.Descriptor()
-	if err == nil && slices.ContainsFunc(d.Endpoints, cli.LacksTLS) {
+	if err == nil && slices.ContainsFunc(d.Endpoints, target.LacksTLS) {
 		return nil, clierr.UsageError(
 			"a region without TLS cannot be authenticated: specify its endpoints as https://HOST:PORT")
 	}
@@ -126,17 +127,17 @@ func (f *otherRegionFlags) readDescription(source, localID string, in io.Reader)
 
 // pickRegion returns the other region from source, which is a URL, a regions file, or "-" for stdin. In a file it
 // ignores the region localID, and needs --other-region if several remain.
-func (f *otherRegionFlags) pickRegion(source, localID string, in io.Reader) (*cli.ReadyRegion, error) {
-	var file *cli.ReadyFile
+func (f *otherRegionFlags) pickRegion(source, localID string, in io.Reader) (*target.ReadyRegion, error) {
+	var file *target.ReadyFile
 	var err error
 	switch {
 	case strings.Contains(source, "://"):
-		return &cli.ReadyRegion{ID: f.region, Endpoints: []string{strings.TrimSuffix(source, "/")}}, nil
+		return &target.ReadyRegion{ID: f.region, Endpoints: []string{strings.TrimSuffix(source, "/")}}, nil
 	case source == "-":
 		source = "stdin"
-		file, err = cli.ReadRegions(in, source)
+		file, err = target.ReadRegions(in, source)
 	default:
-		file, err = cli.ReadRegionsFile(source)
+		file, err = target.ReadRegionsFile(source)
 	}
 	if err != nil {
 		return nil, clierr.UsageError(
@@ -144,7 +145,7 @@ func (f *otherRegionFlags) pickRegion(source, localID string, in io.Reader) (*cl
 				"or that region's https://HOST:PORT", err,
 		)
 	}
-	file.Regions = slices.DeleteFunc(file.Regions, func(r cli.ReadyRegion) bool { return r.ID == localID })
+	file.Regions = slices.DeleteFunc(file.Regions, func(r target.ReadyRegion) bool { return r.ID == localID })
 	switch {
 	case len(file.Regions) == 0:
 		return nil, clierr.UsageError(
@@ -156,7 +157,7 @@ func (f *otherRegionFlags) pickRegion(source, localID string, in io.Reader) (*cl
 	case len(file.Regions) > 1 && f.region == "":
 		return nil, clierr.UsageError("%s describes several other regions: choose one with --other-region ID", source)
 	}
-	return cli.PickRegion(file, f.region, source)
+	return target.PickRegion(file, f.region, source)
 }
 
 func (f *otherRegionFlags) readSecret(in io.Reader) (string, error) {
@@ -168,6 +169,6 @@ func (f *otherRegionFlags) readSecret(in io.Reader) (string, error) {
 		defer file.Close()
 		in = file
 	}
-	secret, err := cli.ReadSecretFrom(in, "--other-secret-file")
+	secret, err := target.ReadSecretFrom(in, "--other-secret-file")
 	return string(secret), err
 }

@@ -15,16 +15,17 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/regionstatus"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // untrustView is the result of `meridian region untrust`.
 type untrustView struct {
-	Untrusted     string            `json:"untrusted"`
-	AccessKeyFile cli.AccessKeyFile `json:"access_key_file,omitempty"` // the file that was removed
-	StillAllowed  string            `json:"still_allowed,omitempty"`   // the setting that still allows exports
-	Unlinked      bool              `json:"unlinked,omitempty"`        // a link was deleted
-	SharedKeys    []string          `json:"shared_keys,omitempty"`     // the keys that are also in that region
-	DryRun        bool              `json:"dry_run"`
+	Untrusted     string               `json:"untrusted"`
+	AccessKeyFile target.AccessKeyFile `json:"access_key_file,omitempty"` // the file that was removed
+	StillAllowed  string               `json:"still_allowed,omitempty"`   // the setting that still allows exports
+	Unlinked      bool                 `json:"unlinked,omitempty"`        // a link was deleted
+	SharedKeys    []string             `json:"shared_keys,omitempty"`     // the keys that are also in that region
+	DryRun        bool                 `json:"dry_run"`
 	kms.ResponseInfo
 }
 
@@ -93,7 +94,7 @@ func untrust(ctx context.Context, s *cli.Session, id string, dryRun bool) error 
 		}
 	}
 	if !dryRun && !s.Explain {
-		if err := cli.ForgetTrustedRegion(trust.Region, id); err != nil {
+		if err := target.ForgetTrustedRegion(trust.Region, id); err != nil {
 			s.WarnAlways("--failover %s may still work on this host: %v", id, err)
 		}
 	}

@@ -9,11 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/daemon"
 	"meridian/cmd/meridian/internal/install"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/store/bounded"
 )
 
@@ -31,7 +31,7 @@ func NewConfigCommand() *cobra.Command {
 
 // loadConfig loads the configuration that the server would use with the same flags. advice ends the error if there is
 // none.
-func loadConfig(flags *cli.ConfigFlags, advice string) (*config.Loaded, error) {
+func loadConfig(flags *target.ConfigFlags, advice string) (*config.Loaded, error) {
 	err := flags.DefaultToHost()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, clierr.UsageError("no configuration file given, and this host has no node: %s", advice)
@@ -43,7 +43,7 @@ func loadConfig(flags *cli.ConfigFlags, advice string) (*config.Loaded, error) {
 }
 
 func newConfigCheckCommand() *cobra.Command {
-	var flags cli.ConfigFlags
+	var flags target.ConfigFlags
 	c := &cobra.Command{
 		Use:   "check [FILE]",
 		Short: "Check a configuration and report its errors",
@@ -94,7 +94,7 @@ func checkAsNodeUser(l *config.Loaded, file string) error {
 }
 
 func newConfigShowCommand() *cobra.Command {
-	var flags cli.ConfigFlags
+	var flags target.ConfigFlags
 	var defaults, origin bool
 	c := &cobra.Command{
 		Use:   "show [FILE]",

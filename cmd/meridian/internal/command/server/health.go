@@ -18,6 +18,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
+	"meridian/cmd/meridian/internal/target"
 )
 
 const (
@@ -71,7 +72,7 @@ it uses MERIDIAN_LISTEN__OPS__ADDRESS, or else 127.0.0.1:9412.`,
 
 // findOpsAddresses returns the host:port of each ops listener to check.
 func findOpsAddresses() ([]string, error) {
-	cfg, _, err := cli.LoadHostConfig()
+	cfg, _, err := target.LoadHostConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -93,8 +94,8 @@ func findOpsAddresses() ([]string, error) {
 // instance.
 func devOpsAddresses() ([]string, error) {
 	// The instance writes the dev file before it removes this one, so in this order one of them is always found.
-	starting, startingErr := cli.ReadPrivateFile(cli.StartingDevFile())
-	dev, err := cli.ReadDevFile()
+	starting, startingErr := target.ReadPrivateFile(target.StartingDevFile())
+	dev, err := target.ReadDevFile()
 	if err != nil && startingErr == nil && starting.Alive() {
 		return nil, clierr.Fail(clierr.ExitUnavailable, errors.New("the dev instance is still starting"))
 	}
@@ -128,8 +129,8 @@ func dialAddress(listener string) ([]string, error) {
 func probe(ctx context.Context, address, path, want string) error {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	target := url.URL{Scheme: "http", Host: address, Path: path}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, target.String(), nil)
+	u := url.URL{Scheme: "http", Host: address, Path: path}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
 		return err
 	}

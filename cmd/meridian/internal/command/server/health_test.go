@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // startOps starts an ops listener whose /readyz responds with status and text, and returns its address.
@@ -38,16 +38,16 @@ listen:
   ops: {address: "` + ops + `"}
 access: {root: {id: root, secret: "file://root.secret"}}
 seal: {path: root.key}`
-	if err := os.WriteFile(filepath.Join(os.Getenv(cli.DirVariable), "n1.yaml"), []byte(text), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(os.Getenv(target.DirVariable), "n1.yaml"), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // writeDevFile writes the file by which commands find a `meridian dev` instance. It lists one server for each ops address.
 func writeDevFile(t *testing.T, path string, addresses ...string) {
-	f := cli.ReadyFile{PID: os.Getpid(), Regions: []cli.ReadyRegion{{ID: "cn-local-1"}}}
+	f := target.ReadyFile{PID: os.Getpid(), Regions: []target.ReadyRegion{{ID: "cn-local-1"}}}
 	for _, address := range addresses {
-		f.Regions[0].Nodes = append(f.Regions[0].Nodes, cli.ReadyNode{Ops: "http://" + address})
+		f.Regions[0].Nodes = append(f.Regions[0].Nodes, target.ReadyNode{Ops: "http://" + address})
 	}
 	if err := f.WriteDevFile(path); err != nil {
 		t.Fatal(err)
@@ -92,10 +92,10 @@ func TestHealth(t *testing.T) {
 				t.Setenv(opsVariable, tt.env)
 			}
 			if tt.dev != nil {
-				writeDevFile(t, cli.SharedDevFile(), tt.dev...)
+				writeDevFile(t, target.SharedDevFile(), tt.dev...)
 			}
 			if tt.starting {
-				writeDevFile(t, cli.StartingDevFile())
+				writeDevFile(t, target.StartingDevFile())
 			}
 			var out strings.Builder
 			c := NewHealthCommand()

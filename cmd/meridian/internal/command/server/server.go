@@ -13,11 +13,12 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/daemon"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // NewCommand returns the `meridian server` command.
 func NewCommand() *cobra.Command {
-	var flags cli.ConfigFlags
+	var flags target.ConfigFlags
 	var restored bool
 	c := &cobra.Command{
 		Use:   "server [--config FILE]",
@@ -66,7 +67,7 @@ exits with code 78 if a restart would fail in the same way.`,
 // Run does the work of `meridian server` with the given flags on behalf of another command, until ctx is done. If log is a
 // terminal, the log level is warn. Like daemon.Run, it changes process-wide state and exits the process on a fatal
 // error.
-func Run(ctx context.Context, flags cli.ConfigFlags, log io.Writer) error {
+func Run(ctx context.Context, flags target.ConfigFlags, log io.Writer) error {
 	if cliout.IsTerminal(log) { // keep the calling command's output from scrolling away
 		flags.Set = append([]string{"log.level=warn"}, flags.Set...)
 	}

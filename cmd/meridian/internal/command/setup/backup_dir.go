@@ -5,15 +5,15 @@ import (
 	"path/filepath"
 	"strings"
 
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // defaultBackups turns on the backups of a new region, in the standard directory.
 const defaultBackups = "backups.to=" + config.BackupDirName
 
-// systemBackupDir is the standard backup directory of a node in cli.SystemDir. The systemd unit may write there.
+// systemBackupDir is the standard backup directory of a node in target.SystemDir. The systemd unit may write there.
 const systemBackupDir = install.SystemDataDir + "/" + config.BackupDirName
 
 // ownBackupDir returns the setting that gives the new node id its own standard backup directory, if the region's
@@ -24,7 +24,7 @@ func (h *host) ownBackupDir(id string, regionSettings []string) []string {
 		return nil
 	}
 	dir := filepath.Join(h.dir, config.BackupDirName)
-	if h.dir == cli.SystemDir {
+	if h.dir == target.SystemDir {
 		dir = systemBackupDir
 	}
 	data := cmp.Or(lastValue(h.set, "node.data"), h.dataDir(id))

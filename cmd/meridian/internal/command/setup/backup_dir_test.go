@@ -3,8 +3,8 @@ package setup
 import (
 	"testing"
 
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/config"
+	"meridian/cmd/meridian/internal/target"
 )
 
 func TestNewNodeGetsItsOwnStandardBackupDirectory(t *testing.T) {
@@ -14,13 +14,13 @@ func TestNewNodeGetsItsOwnStandardBackupDirectory(t *testing.T) {
 		host            host
 		inherited, want string
 	}{
-		"system node from a private one": {host{dir: cli.SystemDir}, "backups", system},
+		"system node from a private one": {host{dir: target.SystemDir}, "backups", system},
 		"private node from a system one": {host{dir: "/n"}, system, "/n/backups"},
 		"a chosen directory stays":       {host{dir: "/n"}, "/mnt/shared", "/mnt/shared"},
 		"backups stay off":               {host{dir: "/n"}, "", ""},
 		"the old node's directory stays": {host{dir: "/n", node: oldNode}, "backups", "/mnt/own"},
 		"never inside the data": {
-			host{dir: cli.SystemDir, set: []string{"node.data=/var/lib/meridian/"}}, system, "/var/lib/meridian-backups",
+			host{dir: target.SystemDir, set: []string{"node.data=/var/lib/meridian/"}}, system, "/var/lib/meridian-backups",
 		},
 	} {
 		settings := []string{"backups.to=" + c.inherited}

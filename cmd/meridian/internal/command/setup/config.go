@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"strings"
 
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // nodeConfig is the configuration of the host's node.
@@ -37,7 +37,7 @@ func (h *host) loadConfig(o config.Options) (*nodeConfig, error) {
 		return &nodeConfig{stored, stored}, nil
 	}
 	o.Set = slices.Concat(overrides, h.runtime.Set)
-	effective, err := cli.LoadWithEnvironment(o)
+	effective, err := target.LoadWithEnvironment(o)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +147,7 @@ func (h *host) dataDir(id string) string {
 		return filepath.Join(filepath.Dir(h.node.Node.Data), id)
 	case h.node != nil:
 		return h.node.Node.Data
-	case h.dir == cli.SystemDir:
+	case h.dir == target.SystemDir:
 		return filepath.Join(install.SystemDataDir, id)
 	}
 	return filepath.Join("data", id)

@@ -14,11 +14,11 @@ import (
 
 	"meridian/cluster/node"
 	"meridian/cluster/node/settings"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // defaultPort is the API port. The cluster and ops listeners use the next two ports.
@@ -43,7 +43,7 @@ type host struct {
 	configFile   string         // the configuration file in dir; empty if there is none
 	node         *config.Config // the content of configFile; nil if there is none
 	// runtime is set by a command whose node also gets the environment and further settings, none of which are stored.
-	runtime    *cli.ConfigFlags
+	runtime    *target.ConfigFlags
 	oldDataDir string // where the old node's data was archived
 	// madeWithRecoveryKey is true if this command, or the run that it resumes, has created a region with recoveryKey.
 	madeWithRecoveryKey bool
@@ -100,12 +100,12 @@ func (h *host) open(c *cobra.Command) (err error) {
 	if err := cmp.Or(h.output.Check(c), h.checkFlags(c)); err != nil {
 		return err
 	}
-	h.dir, err = filepath.Abs(cmp.Or(h.dir, cli.NodeDirs()[0]))
+	h.dir, err = filepath.Abs(cmp.Or(h.dir, target.NodeDirs()[0]))
 	if err != nil {
 		return err
 	}
 	h.systemd = h.runtime == nil && canUseSystemd(h.dir)
-	h.configFile, err = cli.FindConfig(h.dir)
+	h.configFile, err = target.FindConfig(h.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
@@ -121,7 +121,7 @@ func (h *host) open(c *cobra.Command) (err error) {
 // canUseSystemd reports whether the node in dir is to be run by systemd: dir is the system-wide configuration
 // directory, and this process can manage units.
 func canUseSystemd(dir string) bool {
-	return dir == cli.SystemDir && install.CanManageSystemd()
+	return dir == target.SystemDir && install.CanManageSystemd()
 }
 
 // unit returns the systemd unit of the host's node.

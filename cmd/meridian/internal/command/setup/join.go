@@ -19,6 +19,7 @@ import (
 	"meridian/cmd/meridian/internal/install"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/nodeconfig"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // joiner implements `meridian join`: it makes this host a node of an existing region.
@@ -85,7 +86,7 @@ read command-line arguments. On a shared host, pass the token on stdin.
 // " before the token, and applies --via.
 func (j *joiner) readToken(text string, in io.Reader) (err error) {
 	if text == "-" {
-		line, err := cli.ReadSecretFrom(in, "stdin")
+		line, err := target.ReadSecretFrom(in, "stdin")
 		if err != nil {
 			return err
 		}

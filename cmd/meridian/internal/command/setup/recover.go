@@ -22,13 +22,14 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/install"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // recoverer implements `meridian recover`: after a permanent loss of quorum, it turns this host's node into a region of
 // one node.
 type recoverer struct {
 	host
-	flags      cli.ConfigFlags
+	flags      target.ConfigFlags
 	lost       []string
 	destroyed  string
 	withoutLog bool
@@ -97,7 +98,7 @@ func (r *recoverer) open(c *cobra.Command) (err error) {
 	r.Printer = r.output.Printer(c)
 	r.in = c.InOrStdin()
 	if r.flags.File == "" {
-		r.flags.File, err = cli.HostConfig()
+		r.flags.File, err = target.HostConfig()
 		if errors.Is(err, fs.ErrNotExist) {
 			return clierr.UsageError(
 				"no node configuration was found. On the host of a surviving node, run: meridian " +

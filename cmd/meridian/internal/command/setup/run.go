@@ -23,6 +23,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/install"
+	"meridian/cmd/meridian/internal/target"
 	"meridian/store/bounded"
 	"meridian/store/durable"
 	"meridian/store/textfile"
@@ -38,7 +39,7 @@ run it again to resume.`
 const startTimeout = 15 * time.Second
 
 // ServerFunc runs the node that the flags of `meridian server` describe until ctx is done.
-type ServerFunc func(ctx context.Context, flags cli.ConfigFlags, log io.Writer) error
+type ServerFunc func(ctx context.Context, flags target.ConfigFlags, log io.Writer) error
 
 // reportFunc prints the result of a setup command. The session is nil if the node was not started.
 type reportFunc func(context.Context, *cli.Session) error
@@ -132,7 +133,7 @@ func (h *host) runInForeground(ctx context.Context, report reportFunc) error {
 	serverErr := make(chan error, 1)
 	go func() {
 		defer cancel()
-		serverErr <- h.server(ctx, cli.ConfigFlags{File: h.configFile}, h.Err)
+		serverErr <- h.server(ctx, target.ConfigFlags{File: h.configFile}, h.Err)
 	}()
 	err := h.reportWhenReady(ctx, report)
 	if err != nil {
@@ -148,7 +149,7 @@ func (h *host) reportWhenReady(ctx context.Context, report reportFunc) error {
 	if err := h.waitUntilReady(ctx); err != nil {
 		return clierr.Fail(clierr.ExitUnavailable, err)
 	}
-	t := &cli.Target{
+	t := &target.Target{
 		Config:    client.Config{Endpoints: []string{h.node.Endpoint()}, AccessKeyID: h.node.Access.Root.ID},
 		KeySource: h.dir,
 	}

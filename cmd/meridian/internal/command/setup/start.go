@@ -28,6 +28,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // starter implements `meridian start`: it runs this host's node, after founding or joining a region if the host has no
@@ -47,7 +48,7 @@ type starter struct {
 
 // NewStartCommand returns the `meridian start` command.
 func NewStartCommand(server ServerFunc) *cobra.Command {
-	s := &starter{joiner: joiner{host: host{server: server, inPlace: true, runtime: new(cli.ConfigFlags)}}}
+	s := &starter{joiner: joiner{host: host{server: server, inPlace: true, runtime: new(target.ConfigFlags)}}}
 	c := &cobra.Command{
 		Use:   "start --address HOST [--peers HOST[:PORT],...] [--join-secret FILE]",
 		Short: "Run a node, and create or join its region if needed",
@@ -418,7 +419,7 @@ func (s *starter) serve(ctx context.Context) error {
 			}
 		}
 	})
-	err = s.server(ctx, cli.ConfigFlags{File: s.configFile, Set: slices.Concat(overrides, s.runtime.Set)}, s.Err)
+	err = s.server(ctx, target.ConfigFlags{File: s.configFile, Set: slices.Concat(overrides, s.runtime.Set)}, s.Err)
 	cancel()
 	reporter.Wait()
 	return cmp.Or(err, errReport)

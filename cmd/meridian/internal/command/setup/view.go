@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"meridian/cluster/base/disk"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/install"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // nodeView is the output of init, join and start, and part of the output of restore and recover.
@@ -70,8 +70,8 @@ func (h *host) view() nodeView {
 // in order to find the node.
 func (v *nodeView) write(w io.Writer, dir string) {
 	shell := ""
-	if !slices.Contains(cli.NodeDirs(), dir) {
-		shell = fmt.Sprintf("export %s=%s", cli.DirVariable, cliout.ShellQuote(dir))
+	if !slices.Contains(target.NodeDirs(), dir) {
+		shell = fmt.Sprintf("export %s=%s", target.DirVariable, cliout.ShellQuote(dir))
 	}
 	cliout.Fields(w,
 		"region", v.Region,

@@ -10,6 +10,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // clientSettings tell a program with an access key or a token how to reach the region.
@@ -17,7 +18,7 @@ type clientSettings struct {
 	Endpoints []string `json:"endpoints"`
 	CA        string   `json:"ca,omitempty"` // PEM
 	// Partner is the paired region, in which the credentials work too.
-	Partner *cli.PartnerRegion `json:"partner,omitempty"`
+	Partner *target.PartnerRegion `json:"partner,omitempty"`
 	// SDKEndpoint has the name in front of the nodes, if there is one. The printed variables of SDKs use it.
 	SDKEndpoint string `json:"sdk_endpoint,omitempty"`
 	// AWSEnviron holds the variables of --aws by name, with the first of Endpoints.
@@ -31,7 +32,7 @@ type clientSettings struct {
 // newClientSettings returns the settings for a region, with the variables from awsEnviron if aws is set, and otherwise
 // with those from environ.
 func newClientSettings(
-	r *cli.ReadyRegion, aws bool, environ, awsEnviron func(*cli.ReadyRegion) []string,
+	r *target.ReadyRegion, aws bool, environ, awsEnviron func(*target.ReadyRegion) []string,
 ) clientSettings {
 	c := clientSettings{Endpoints: r.Endpoints, CA: r.CA, Partner: r.Partner, regionID: r.ID}
 	c.isShared = r.IsHostNameShared
@@ -54,7 +55,7 @@ func newClientSettings(
 }
 
 // addHostName gives region the name with which a user's SDK reaches it.
-func addHostName(ctx context.Context, s *cli.Session, region *cli.ReadyRegion, mayBeLocal bool) error {
+func addHostName(ctx context.Context, s *cli.Session, region *target.ReadyRegion, mayBeLocal bool) error {
 	if s.Explain {
 		return nil
 	}

@@ -18,6 +18,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/target"
 )
 
 const envFileHelp = `The secret is shown only once. The output also contains the region's endpoints
@@ -54,7 +55,7 @@ func (f *accessKeyFlags) check(ctx context.Context, s *cli.Session) error {
 		}
 	}
 	if !s.Explain {
-		cli.WarnWithoutAWS(ctx, s.Err, s.Target.Endpoints[0], s.Target.CA)
+		target.WarnWithoutAWS(ctx, s.Err, s.Target.Endpoints[0], s.Target.CA)
 	}
 	return nil
 }
@@ -101,7 +102,7 @@ func (f *accessKeyFlags) issue(
 	ctx context.Context,
 	s *cli.Session,
 	user string,
-	region *cli.ReadyRegion,
+	region *target.ReadyRegion,
 ) (*issuedAccessKey, error) {
 	request, err := f.request(user)
 	if err != nil {
@@ -116,7 +117,7 @@ func (f *accessKeyFlags) issue(
 		ID:             k.AccessKeyID,
 		Secret:         k.AccessKeySecret,
 		Expires:        k.ExpireDate,
-		clientSettings: newClientSettings(&withKey, f.aws, cli.Environ, cli.AWSEnviron),
+		clientSettings: newClientSettings(&withKey, f.aws, target.Environ, target.AWSEnviron),
 		ResponseInfo:   info,
 	}, err
 }

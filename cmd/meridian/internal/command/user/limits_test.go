@@ -10,6 +10,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/target"
 )
 
 func TestEveryActionGroupNamesKnownPermissions(t *testing.T) {
@@ -59,10 +60,10 @@ func TestPolicySizeLimits(t *testing.T) {
 
 // A value from a region or a file path cannot inject shell commands into the env file.
 func TestEnvFileHasOnlyPlainValues(t *testing.T) {
-	region := &cli.ReadyRegion{
+	region := &target.ReadyRegion{
 		ID: "r\nreboot", Account: "$(reboot)", Endpoints: []string{"https://[::1]:9410"}, CAFile: "/my files/ca.pem",
 	}
-	k := issuedAccessKey{clientSettings: newClientSettings(region, false, cli.Environ, cli.AWSEnviron)}
+	k := issuedAccessKey{clientSettings: newClientSettings(region, false, target.Environ, target.AWSEnviron)}
 	var file strings.Builder
 	k.writeEnvFile(&file)
 	for line := range strings.Lines(file.String()) {

@@ -13,6 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/signin"
+	"meridian/cmd/meridian/internal/target"
 )
 
 type loginSettingsFlags struct {
@@ -55,7 +56,7 @@ func (f *loginSettingsFlags) run(ctx context.Context, s *cli.Session, name strin
 	f.Device = cmp.Or(f.Device, f.Browser)
 	f.Scopes = union([]string{"openid", "email", "profile"}, f.Scopes)
 	if f.issuerCAFile != "" {
-		if f.IssuerCA, err = cli.ReadCertificates(f.issuerCAFile); err != nil {
+		if f.IssuerCA, err = target.ReadCertificates(f.issuerCAFile); err != nil {
 			return clierr.UsageError("--issuer-ca: %w", err)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/target"
 )
 
 const workloadHelp = `With --issuer, the user gets a trust in place of an access key, and the output
@@ -29,7 +30,7 @@ type workloadFlags struct {
 
 func (f *workloadFlags) addTo(c *cobra.Command, v *cli.APICommand) {
 	f.trustFlags.addTo(c, v)
-	c.Flags().StringVar(&f.tokenFile, "token-file", cli.DefaultTokenFile, "`PATH` at which the workload finds its token")
+	c.Flags().StringVar(&f.tokenFile, "token-file", target.DefaultTokenFile, "`PATH` at which the workload finds its token")
 }
 
 // checkCombination sets isUsed, and rejects the flags for an access key together with those for a workload.
@@ -50,7 +51,7 @@ func (f *workloadFlags) check(ctx context.Context, s *cli.Session) error {
 	if err := checkTokenFile(f.tokenFile); err != nil {
 		return err
 	}
-	if !s.Explain && slices.ContainsFunc(s.Target.Endpoints, cli.LacksTLS) {
+	if !s.Explain && slices.ContainsFunc(s.Target.Endpoints, target.LacksTLS) {
 		return clierr.UsageError("--issuer needs an https endpoint to print: a token is accepted only over TLS")
 	}
 	return f.checkNew(ctx, s)
@@ -73,13 +74,13 @@ type workloadSettings struct {
 // provision adds the trust to a user, and writes the workload's settings to file or, if that is nil, prints them. It
 // then makes the whole process ignore SIGPIPE, so that the caller can roll back if the output is a closed pipe.
 func (f *workloadFlags) provision(
-	ctx context.Context, s *cli.Session, user string, region *cli.ReadyRegion, aws bool, file *settingsFile,
+	ctx context.Context, s *cli.Session, user string, region *target.ReadyRegion, aws bool, file *settingsFile,
 ) error {
 	added, err := f.add(ctx, s, region.Account, user)
 	if err != nil {
 		return err
 	}
-	workload := cli.Workload{User: user, Issuer: added.Issuer, TokenFile: f.tokenFile}
+	workload := target.Workload{User: user, Issuer: added.Issuer, TokenFile: f.tokenFile}
 	settings := newClientSettings(region, aws, workload.Environ, workload.AWSEnviron)
 	result := workloadSettings{added, f.tokenFile, settings}
 	if file != nil {

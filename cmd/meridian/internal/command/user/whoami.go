@@ -11,6 +11,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/target"
 )
 
 // callerView is the result of `meridian whoami`.
@@ -52,7 +53,7 @@ func showCaller(ctx context.Context, s *cli.Session, _ []string) error {
 	if err != nil {
 		return err
 	}
-	if s.Target.Workload == nil && cli.Getenv(protocol.EnvTokenFile) != "" {
+	if s.Target.Workload == nil && target.Getenv(protocol.EnvTokenFile) != "" {
 		s.Warn("Warning: %s is ignored, because the access key from %s takes precedence.",
 			protocol.EnvTokenFile, s.Target.KeySource)
 	}
