@@ -3,32 +3,30 @@ package user
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"time"
+
+	"github.com/cenkalti/backoff/v5"
 
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/kms"
 )
 
-const (
-	maxConflictAttempts = 30
-	conflictBackoffStep = 100 * time.Millisecond
-)
+const maxConflictAttempts = 30
 
 // retryConflicts repeats attempt, with a random backoff, while it loses against a concurrent command. Each attempt must
 // read the state again.
 func retryConflicts(ctx context.Context, attempt func() error) error {
-	for n := 1; ; n++ {
-		err := attempt()
-		if !isConflict(err) || n == maxConflictAttempts {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(rand.N(time.Duration(n) * conflictBackoffStep)):
-		}
+	pauses := &backoff.ExponentialBackOff{
+		InitialInterval: 50 * time.Millisecond, MaxInterval: time.Second, Multiplier: 1.5, RandomizationFactor: 1,
 	}
+	_, err := backoff.Retry(ctx, func() (struct{}, error) {
+		err := attempt()
+		if !isConflict(err) {
+			err = backoff.Permanent(err)
+		}
+		return struct{}{}, err
+	}, backoff.WithBackOff(pauses), backoff.WithMaxTries(maxConflictAttempts))
+	return err
 }
 
 func isConflict(err error) bool {
