@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/xhit/go-str2duration/v2"
 )
 
 // Size is a number of bytes.
@@ -68,17 +70,9 @@ func ParseSize(text string) (Size, error) {
 	return 0, fmt.Errorf("%q is not a size such as 64MiB", text)
 }
 
-// parseDuration parses a duration such as 500ms or 2m30s, or a number of days such as 30d. Zero needs no unit. Negative
-// durations are rejected.
+// parseDuration parses a duration such as 500ms, 2m30s or 30d. Zero needs no unit. Negative durations are rejected.
 func parseDuration(text string) (time.Duration, error) {
-	if days, ok := strings.CutSuffix(text, "d"); ok && isNumber(days) {
-		n, err := strconv.ParseInt(days, 10, 32)
-		if err != nil || n > math.MaxInt64/int64(24*time.Hour) {
-			return 0, fmt.Errorf("%q is too long", text)
-		}
-		return time.Duration(n) * 24 * time.Hour, nil
-	}
-	d, err := time.ParseDuration(text)
+	d, err := str2duration.ParseDuration(text)
 	switch {
 	case err != nil && isNumber(text):
 		return 0, fmt.Errorf("%s needs a unit, such as %ss", text, text)

@@ -42,6 +42,7 @@ func TestSizeReadsBack(t *testing.T) {
 func TestParseDuration(t *testing.T) {
 	for text, want := range map[string]time.Duration{
 		"0": 0, "2s": 2 * time.Second, "500ms": 500 * time.Millisecond, "2m30s": 150 * time.Second, "7d": 168 * time.Hour,
+		"1d12h": 36 * time.Hour, "2w": 336 * time.Hour, "1.5h": 90 * time.Minute, "007d": 168 * time.Hour,
 	} {
 		if got, err := parseDuration(text); err != nil || got != want {
 			t.Errorf("parseDuration(%q) = %s, %v; want %s", text, got, err, want)

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strconv"
+	"regexp"
 	"strings"
 	"time"
+
+	"github.com/xhit/go-str2duration/v2"
 
 	"github.com/spf13/cobra"
 
@@ -26,8 +28,10 @@ const (
 // suggestedRotationIntervals are the values that shell completion offers.
 var suggestedRotationIntervals = []string{"30d", "90d", "180d", "365d"}
 
-// checkRotationInterval rejects an interval that the API would reject. A valid interval is within the bounds and is
-// written as a number without a leading zero, followed by d, h, m or s.
+// rotationIntervalForm is the only form that the API accepts.
+var rotationIntervalForm = regexp.MustCompile(`^[1-9][0-9]*[dhms]$`)
+
+// checkRotationInterval rejects an interval that the API would reject.
 func checkRotationInterval(flag, text string) error {
 	if parseRotationInterval(text) == 0 {
 		return clierr.UsageError("%s %q: expected a number of days from 7d to 730d, such as 90d", flag, text)
@@ -37,17 +41,11 @@ func checkRotationInterval(flag, text string) error {
 
 // parseRotationInterval returns 0 for an interval that is malformed or out of range.
 func parseRotationInterval(text string) time.Duration {
-	units := map[string]time.Duration{"d": 24 * time.Hour, "h": time.Hour, "m": time.Minute, "s": time.Second}
-	if len(text) > 1 {
-		unit := units[text[len(text)-1:]]
-		n, err := strconv.ParseUint(text[:len(text)-1], 10, 31)
-		wellFormed := err == nil && unit > 0 && text[0] != '0'
-		// Compare n with the maximum before multiplying, because the product could overflow.
-		if wellFormed && n <= uint64(maxRotationInterval/unit) && time.Duration(n)*unit >= minRotationInterval {
-			return time.Duration(n) * unit
-		}
+	d, err := str2duration.ParseDuration(text)
+	if err != nil || !rotationIntervalForm.MatchString(text) || d < minRotationInterval || d > maxRotationInterval {
+		return 0
 	}
-	return 0
+	return d
 }
 
 // rotateFlags are the flags of `meridian key rotate`.

@@ -6,10 +6,11 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/xhit/go-str2duration/v2"
 
 	"github.com/spf13/cobra"
 
@@ -70,12 +71,7 @@ func (f *accessKeyFlags) request(user string) (kms.AccessKeyRequest, error) {
 		return r, nil
 	}
 	const day = 24 * time.Hour
-	lifetime, err := time.ParseDuration(f.lifetime)
-	if days, ok := strings.CutSuffix(f.lifetime, "d"); ok {
-		var n uint64
-		n, err = strconv.ParseUint(days, 10, 16)
-		lifetime = time.Duration(n) * day
-	}
+	lifetime, err := str2duration.ParseDuration(f.lifetime)
 	if err != nil || lifetime < time.Second || lifetime > protocol.MaxAccessKeyDays*day {
 		return r, clierr.UsageError(
 			"--for %q: expected a duration from 1s to %dd, such as 15m, 1h or 30d",
