@@ -231,7 +231,7 @@ func permissions(a *actions.Action) string {
 	return strings.Join(all, ", ")
 }
 
-func stateWords(r actions.StateRule) string {
+func stateWords(r protocol.StateRule) string {
 	var all []string
 	for _, s := range []struct{ state, code string }{
 		{"Enabled", r.Enabled}, {"Disabled", r.Disabled}, {"PendingDeletion", r.PendingDeletion}, {"PendingImport", r.PendingImport},

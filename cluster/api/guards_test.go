@@ -236,7 +236,7 @@ func TestEveryActionOnAKeyHasAGuardedPath(t *testing.T) {
 	}
 	isOnKey := func(p protocol.Permission) bool { return p.Resource == protocol.ResourceKey }
 	for _, a := range actionTable.All() {
-		hasStateRule := a.States != actions.StateRule{}
+		hasStateRule := a.States != protocol.StateRule{}
 		if a.Kind == protocol.KindCrypto || hasStateRule || slices.ContainsFunc(a.Permissions, isOnKey) {
 			served := entry(a.Name + "@" + a.Version)
 			requirePath(a.Version, a.Name, func(p guardedPath) bool { return !p.isAWS && entry(p.action) == served })

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"meridian/cluster/protocol"
-	"meridian/store"
 )
 
 // Action is an entry of the action table. The entry drives routing, parameter validation, authorization, the check of
@@ -22,8 +21,6 @@ type Action struct {
 	DryRun bool
 	// AuditAsChange makes the audit log keep the action's records among the changes, although it is not a write.
 	AuditAsChange bool
-	// States lists the key states in which the action is rejected.
-	States StateRule
 	// Errors lists the error codes that are specific to this action.
 	Errors []string
 	// Handle finds the key, checks the permission on it and its state, does the work and writes the response fields. It
@@ -39,6 +36,7 @@ type Action struct {
 	// NewTable copies these fields from the declaration in package protocol.
 	Kind        protocol.Kind
 	Permissions []protocol.Permission
+	States      protocol.StateRule
 
 	// NewTable derives these fields from the others.
 	Single                *Action  // the action that a batch action runs for each item; see BatchOf
@@ -50,27 +48,6 @@ type Action struct {
 // ResponseField documents a field of a response. In Path, a dot separates nested objects and [] marks a list. Type is
 // the JSON type; "timestamp" and "base64" are strings in that format.
 type ResponseField struct{ Path, Type, Note string }
-
-// StateRule gives, for each key state, the error code with which an action is rejected. An empty code allows the state.
-type StateRule struct {
-	Disabled, PendingDeletion, PendingImport, Enabled string
-}
-
-// errorCode returns the error code for a key in state s, or "" if the state is allowed. A state that the rule has no
-// field for gives InternalFailure.
-func (r StateRule) errorCode(s store.KeyState) string {
-	switch s {
-	case store.Enabled:
-		return r.Enabled
-	case store.Disabled:
-		return r.Disabled
-	case store.PendingDeletion:
-		return r.PendingDeletion
-	case store.PendingImport:
-		return r.PendingImport
-	}
-	return "InternalFailure"
-}
 
 // ParamType is the form of a parameter's value.
 type ParamType uint8

@@ -41,8 +41,9 @@
 //     a script in cmd/meridian/tests/e2e/testdata/script. Its dry run makes each write through kms.Client.CheckOnlyIf.
 //  8. Regenerate docs/api.md: go test ./cluster/api -run TestAPIPage -api.page
 //
-// A cryptographic action also calls CheckKeyState, returns ErrDryRun before the work of a dry run, and queues asymmetric
-// work with RunAsymmetric, without blocking inside it. Add it to benchActions.
+// A cryptographic action also has a rule in protocol.StateRuleOf, calls CheckKeyState, returns ErrDryRun before the work
+// of a dry run, and queues asymmetric work with RunAsymmetric, without blocking inside it.
+// Add it to benchActions.
 //
 // A new kind of write also needs these:
 //

@@ -10,7 +10,7 @@ import (
 
 // CheckKeyState rejects a key whose state the action does not allow.
 func (c *Call) CheckKeyState(k *store.Key) error {
-	if code := c.Action.States.errorCode(c.KeyState(k)); code != "" {
+	if code := c.Action.States.ErrorCode(c.KeyState(k).String()); code != "" {
 		return c.errKeyState(code, k)
 	}
 	return nil
@@ -19,7 +19,7 @@ func (c *Call) CheckKeyState(k *store.Key) error {
 // checkAliasIsCurrent returns HTTP 503 if an alias names a key of the partner whose state the action does not allow,
 // while the partner's changes are still arriving. Revocations go ahead of those, so the alias may have moved already.
 func (c *Call) checkAliasIsCurrent(v *store.View, k *store.Key, alias string) error {
-	if alias == "" || c.Action.States.errorCode(k.State) == "" {
+	if alias == "" || c.Action.States.ErrorCode(k.State.String()) == "" {
 		return nil
 	}
 	p, err := v.Pair()

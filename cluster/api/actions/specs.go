@@ -35,13 +35,6 @@ func Required(p ParamSpec) ParamSpec {
 	return p
 }
 
-// CryptoStates allows only enabled keys. Like the other rules, it follows Alibaba Cloud's page on key states.
-var CryptoStates = StateRule{
-	Disabled:        protocol.CodeRejectedDisabled,
-	PendingDeletion: protocol.CodeRejectedPendingDeletion,
-	PendingImport:   protocol.CodeRejectedPendingImport,
-}
-
 // Error codes that several actions share.
 var (
 	AliasOrKeyErrors  = []string{protocol.CodeForbiddenKeyNotFound, protocol.CodeForbiddenAliasNotFound}

@@ -51,6 +51,7 @@ func NewTable(groups ...[]Action) *Table {
 func completeAction(a Action, declared protocol.Action) Action {
 	a.Kind = declared.Kind
 	a.Permissions = declared.Permissions
+	a.States = protocol.StateRuleOf(a.Name)
 	switch {
 	case a.Version == protocol.RAMVersion || a.Version == protocol.STSVersion:
 		a.xmlRoot = a.Name + "Response"

@@ -180,7 +180,7 @@ func (c *Call) Proposer(subject WriteSubject) replicate.ProposeFunc {
 // report when and by whom the state was set, and omits that if the state has changed again.
 func (c *Call) keyStateResultError(ctx context.Context, result *storepb.Result, subject WriteSubject) error {
 	state := store.KeyState(result.State)
-	code := c.Action.States.errorCode(state)
+	code := c.Action.States.ErrorCode(state.String())
 	if code == "" {
 		return fmt.Errorf("api: command for %s was rejected in state %s, which the action table allows", c.Action.Name, state)
 	}

@@ -26,7 +26,6 @@ var asymmetricEncryptAction = actions.Action{
 		},
 		actions.DryRunParam,
 	},
-	States: actions.CryptoStates,
 	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{
 		{Path: "CiphertextBlob", Type: "base64", Note: "raw RSA or SM2 ciphertext, without a header"},
 	}),
@@ -76,7 +75,6 @@ var asymmetricDecryptAction = actions.Action{
 		},
 		actions.DryRunParam, recipientParam,
 	},
-	States:         actions.CryptoStates,
 	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{{Path: "Plaintext", Type: "base64"}}),
 	Errors:         slices.Concat(asymmetricErrors, []string{protocol.CodeUnsupportedOperation}),
 	Handle:         handleAsymmetricDecrypt,

@@ -20,7 +20,6 @@ var asymmetricSignAction = actions.Action{
 		actions.AnyKeyParam, actions.KeyVersionParam, signatureSchemeParam, digestParam, signedMessageParam,
 		actions.DryRunParam,
 	},
-	States: actions.CryptoStates,
 	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{
 		{Path: "Value", Type: "base64", Note: "the signature; RSA: as long as the modulus; Ed25519: 64 bytes; other curves: ASN.1 DER"},
 	}),
@@ -52,7 +51,6 @@ var asymmetricVerifyAction = actions.Action{
 		actions.AnyKeyParam, actions.KeyVersionParam, signatureSchemeParam, digestParam, signedMessageParam,
 		{Name: "Value", Type: actions.TypeBase64, Required: true, Note: "the signature"}, actions.DryRunParam,
 	},
-	States: actions.CryptoStates,
 	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{
 		{Path: "Value", Type: "boolean", Note: "whether the signature is valid; an invalid signature is not an error"},
 	}),

@@ -19,7 +19,6 @@ var exportDataKeysAction = actions.Action{
 	DryRun:    true,
 	Summary:   "Decrypts ciphertexts and returns their data keys, encrypted to another region's transport key.",
 	Params:    []actions.ParamSpec{toParam, actions.TransportVersionParam, carriesParam, actions.DryRunParam},
-	States:    actions.CryptoStates,
 	Errors: slices.Concat(
 		[]string{
 			protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameterWrongRegion,

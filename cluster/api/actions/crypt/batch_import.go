@@ -20,7 +20,6 @@ var importDataKeysAction = actions.Action{
 	Summary: "Encrypts data keys that another region exported. It then decrypts each new ciphertext and returns a tag, " +
 		"which proves that the data key is unchanged.",
 	Params: []actions.ParamSpec{fromParam, actions.TransportVersionParam, actions.DryRunParam},
-	States: actions.CryptoStates,
 	Errors: slices.Concat(
 		[]string{
 			protocol.CodeForbiddenKeyNotFound, protocol.CodeUnsupportedOperation,

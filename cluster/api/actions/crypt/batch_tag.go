@@ -18,7 +18,6 @@ var tagDataKeysAction = actions.Action{
 	DryRun:    true,
 	Summary:   "Computes tags of data keys with a tag key sent by another region, for comparison with that region's tags.",
 	Params:    []actions.ParamSpec{fromParam, actions.TransportVersionParam, actions.DryRunParam},
-	States:    actions.CryptoStates,
 	Errors: slices.Concat(
 		[]string{
 			protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameterWrongRegion,

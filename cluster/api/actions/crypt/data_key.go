@@ -22,7 +22,6 @@ var generateDataKeyAction = actions.Action{
 		actions.AnyKeyParam, dataKeySpecParam, dataKeyBytesParam, actions.ContextParam, actions.DryRunParam,
 		recipientParam,
 	},
-	States: actions.CryptoStates,
 	ResponseFields: slices.Concat(blobFields, []actions.ResponseField{
 		{Path: "Plaintext", Type: "base64", Note: "the data key"},
 	}),
@@ -41,7 +40,6 @@ var generateDataKeyWithoutPlaintextAction = actions.Action{
 	Params: []actions.ParamSpec{
 		actions.AnyKeyParam, dataKeySpecParam, dataKeyBytesParam, actions.ContextParam, actions.DryRunParam,
 	},
-	States:         actions.CryptoStates,
 	ResponseFields: blobFields,
 	Errors: slices.Concat(
 		actions.AliasOrKeyErrors, actions.CryptoStateErrors,

@@ -25,7 +25,6 @@ var generateDataKeyPairWithoutPlaintextAction = actions.Action{
 		actions.ContextParam,
 		actions.DryRunParam,
 	},
-	States: actions.CryptoStates,
 	ResponseFields: slices.Concat(blobFields, []actions.ResponseField{
 		{Path: "PublicKey", Type: "base64", Note: "SubjectPublicKeyInfo in DER"},
 	}),

@@ -17,7 +17,6 @@ var decryptAction = actions.Action{
 	DryRun:         true,
 	Summary:        "Decrypts a ciphertext with the key version named in its header.",
 	Params:         []actions.ParamSpec{blobParam, actions.ContextParam, actions.DryRunParam, recipientParam},
-	States:         actions.CryptoStates,
 	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{{Path: "Plaintext", Type: "base64"}}),
 	Errors: slices.Concat([]string{protocol.CodeForbiddenKeyNotFound}, actions.CryptoStateErrors,
 		[]string{

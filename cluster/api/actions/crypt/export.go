@@ -18,7 +18,6 @@ var exportDataKeyAction = actions.Action{
 	Params: []actions.ParamSpec{
 		blobParam, actions.ContextParam, publicKeyParam, wrappingSchemeParam, wrappingKeySpecParam, actions.DryRunParam,
 	},
-	States: actions.CryptoStates,
 	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{
 		{Path: "ExportedDataKey", Type: "base64", Note: "encrypted under the public key"},
 	}),
@@ -87,7 +86,6 @@ var generateAndExportDataKeyAction = actions.Action{
 		actions.AnyKeyParam, dataKeySpecParam, dataKeyBytesParam, actions.ContextParam, publicKeyParam,
 		wrappingSchemeParam, wrappingKeySpecParam, actions.DryRunParam,
 	},
-	States: actions.CryptoStates,
 	ResponseFields: slices.Concat(blobFields, []actions.ResponseField{
 		{Path: "ExportedDataKey", Type: "base64", Note: "encrypted under the public key"},
 	}),

@@ -15,7 +15,6 @@ var getPublicKeyAction = actions.Action{
 	DryRun:  true,
 	Summary: "Returns the public key of a key version.",
 	Params:  []actions.ParamSpec{actions.AnyKeyParam, actions.KeyVersionParam, actions.DryRunParam},
-	States:  actions.CryptoStates,
 	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{
 		{Path: "PublicKey", Type: "string", Note: "SubjectPublicKeyInfo, PEM"},
 	}),

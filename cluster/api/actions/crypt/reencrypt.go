@@ -43,7 +43,6 @@ var reEncryptAction = actions.Action{
 		{Name: "SourceEncryptionAlgorithm", Enum: encryptionSchemes, Note: "asymmetric source only"},
 		actions.DryRunParam,
 	},
-	States:         actions.CryptoStates,
 	ResponseFields: blobFields,
 	Errors: slices.Concat(
 		actions.AliasOrKeyErrors, []string{protocol.CodeForbiddenKeyVersionNotFound}, actions.CryptoStateErrors,

@@ -23,7 +23,6 @@ var deriveSharedSecretAction = actions.Action{
 		{Name: paramPeerKey, Type: actions.TypeBase64, Required: true, Note: "SubjectPublicKeyInfo in DER, on the key's curve"},
 		actions.DryRunParam, recipientParam,
 	},
-	States: actions.CryptoStates,
 	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{
 		{Path: "SharedSecret", Type: "base64", Note: "the raw x coordinate; derive keys from it, for example with HKDF"},
 	}),

@@ -48,7 +48,6 @@ var importKeyMaterialAction = actions.Action{
 		{Name: "ImportToken", Type: actions.TypeBase64, Required: true},
 		{Name: "KeyMaterialExpireUnix", Type: actions.TypeLong, Default: "0", Note: "Unix time in seconds; 0 means no expiry"},
 	},
-	States: exceptPendingDeletion,
 	Errors: keyErrors(
 		protocol.CodeUnsupportedOrigin, protocol.CodeInvalidImportToken, protocol.CodeExpiredImportToken,
 		protocol.CodeInvalidKeyMaterial,

@@ -29,7 +29,6 @@ var setDeletionProtectionAction = actions.Action{
 		{Name: "DeletionProtectionDescription", Max: 8192, Note: "kept while protection is on"},
 		instanceParam("KmsInstanceId"),
 	},
-	States:    exceptPendingDeletion,
 	Errors:    keyErrors(protocol.CodeRejectedStateModifiedFailed, protocol.CodeMissingParameter),
 	Handle:    handleSetDeletionProtection,
 	Authorize: withoutKey(authorizeProtectedKey),

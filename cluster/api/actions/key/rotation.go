@@ -17,7 +17,6 @@ var updateRotationPolicyAction = actions.Action{
 	Params: []actions.ParamSpec{
 		keyIDParam, {Name: "EnableAutomaticRotation", Type: actions.TypeBoolean, Required: true}, rotationIntervalParam,
 	},
-	States: actions.CryptoStates,
 	Errors: keyErrors(
 		protocol.CodeRejectedDisabled, protocol.CodeRejectedPendingDeletion, protocol.CodeRejectedPendingImport,
 		protocol.CodeUnsupportedOrigin, protocol.CodeUnsupportedOperation,

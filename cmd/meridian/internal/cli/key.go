@@ -3,10 +3,10 @@ package cli
 import (
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
 
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
@@ -101,12 +101,12 @@ const (
 	DefaultDeletionDays = 30
 )
 
-// RejectStates returns an error if the key is in one of the states that rule out action. It lets a dry run fail as the
-// real request would.
-func RejectStates(k kms.Key, action string, states ...string) error {
-	if slices.Contains(states, k.State) {
+// CheckState returns an error if the key's state rules out an API action, which the error calls by name. It lets a dry
+// run fail as the real request would.
+func CheckState(k kms.Key, action, name string) error {
+	if protocol.StateForbids(k.State, action) {
 		return clierr.Fail(clierr.ExitFailed, fmt.Errorf(
-			"key %s is %s; %s is not possible in that state", k.ID, k.State, action))
+			"key %s is %s; %s is not possible in that state", k.ID, k.State, name))
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
@@ -15,11 +16,11 @@ func (s shell) KeysMenu() menu {
 func (s shell) KeyMenu(k kms.Key) menu {
 	var calls []call
 	switch k.State {
-	case statePendingDeletion:
+	case protocol.StatePendingDeletion:
 		return s.menu(keyName(k), s.stateChange(k, newCall("Cancel the deletion", "key undelete", k.ID))...)
-	case statePendingImport:
+	case protocol.StatePendingImport:
 		calls = []call{newCall("Import the key material", "key import", k.ID).with("--in", "FILE")}
-	case stateDisabled:
+	case protocol.StateDisabled:
 		calls = s.stateChange(k, newCall("Enable", "key enable", k.ID))
 	default:
 		calls = s.stateChange(k, newCall("Disable", "key disable", k.ID))
@@ -61,6 +62,8 @@ func (s shell) stateChange(k kms.Key, change call) (calls []call) {
 	return calls
 }
 
+func stateAllows(k kms.Key, action string) bool { return !protocol.StateForbids(k.State, action) }
+
 // keyName returns a key's first alias, or else its id.
 func keyName(k kms.Key) string {
 	if len(k.Aliases) > 0 {
@@ -76,12 +79,12 @@ func isPrimary(k kms.Key) bool { return k.MultiRegion == nil || k.MultiRegion.Pr
 func (s shell) VersionsMenu(k kms.Key) menu {
 	var calls []call
 	switch {
-	case k.Origin == cli.OriginExternal && k.State == statePendingImport:
+	case k.Origin == cli.OriginExternal && k.State == protocol.StatePendingImport:
 		calls = append(calls, newCall("Import the key material", "key import", k.ID).with("--in", "FILE"))
 	case k.Origin == cli.OriginExternal && k.DeletionProtection != "Enabled":
 		calls = append(calls, newCall("Delete the imported material", "key delete-material", k.ID))
 	case k.Origin == cli.OriginExternal: // it cannot rotate
-	case isPrimary(k) && k.State == stateEnabled && crypto.AlgorithmOf(k.Spec).CanRotate():
+	case isPrimary(k) && stateAllows(k, protocol.ActionCreateKeyVersion) && crypto.AlgorithmOf(k.Spec).CanRotate():
 		calls = append(calls, newCall("Add a version now", "key rotate", k.ID))
 		if crypto.AlgorithmOf(k.Spec).CanAutoRotate() {
 			calls = append(calls, newCall("Rotate automatically", "key rotate", k.ID).with("--every", "90d"))
@@ -96,7 +99,7 @@ func (s shell) VersionsMenu(k kms.Key) menu {
 // AliasesMenu has the commands that change a key's aliases.
 func (s shell) AliasesMenu(k kms.Key) menu {
 	var calls []call
-	if k.State != statePendingDeletion {
+	if stateAllows(k, protocol.ActionCreateAlias) {
 		calls = append(calls, newCall("Add an alias", "alias create", "alias/NAME", k.ID))
 	}
 	for _, alias := range k.Aliases {
@@ -110,7 +113,7 @@ func (s shell) AliasesMenu(k kms.Key) menu {
 
 // TagsMenu has the commands that change a key's tags.
 func (s shell) TagsMenu(k kms.Key, tags []kms.Tag) menu {
-	if k.State == statePendingDeletion {
+	if k.State == protocol.StatePendingDeletion {
 		return menu{}
 	}
 	calls := []call{newCall("Set a tag", "key tag", k.ID, "NAME=VALUE")}
@@ -135,7 +138,7 @@ func (s shell) ReplicasMenu(k kms.Key) menu {
 		return s.menu("replicas", promote, takeOver.with("--lost", regions.Primary))
 	}
 	var calls []call
-	if k.State == stateEnabled || k.State == stateDisabled {
+	if stateAllows(k, protocol.ActionReplicateKey) {
 		calls = append(calls, newCall("Add a replica", "key replica add", k.ID).with("--to", "REGION"))
 	}
 	if regions != nil {
@@ -150,7 +153,7 @@ func (s shell) ReplicasMenu(k kms.Key) menu {
 
 // KeyAccessMenu has the commands that change who may use a key.
 func (s shell) KeyAccessMenu(k kms.Key) menu {
-	if k.State == statePendingDeletion {
+	if !stateAllows(k, protocol.ActionSetKeyPolicy) {
 		return menu{}
 	}
 	create := newCall("Create a user who may encrypt and decrypt with this key", "user create", "USER")

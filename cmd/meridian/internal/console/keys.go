@@ -4,22 +4,17 @@ import (
 	"context"
 	"strings"
 
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/kms"
 )
 
 const keysPerPage = 50
 
-// The states of a key, as the API names them.
-const (
-	stateEnabled         = "Enabled"
-	stateDisabled        = "Disabled"
-	statePendingImport   = "PendingImport"
-	statePendingDeletion = "PendingDeletion"
-)
-
 // keyStates are the choices of the search form.
-var keyStates = []string{stateEnabled, stateDisabled, statePendingImport, statePendingDeletion}
+var keyStates = []string{
+	protocol.StateEnabled, protocol.StateDisabled, protocol.StatePendingImport, protocol.StatePendingDeletion,
+}
 
 // keysPage is the body of the list of keys.
 type keysPage struct {

@@ -217,7 +217,11 @@ func dryRunSetAlias(ctx context.Context, s *cli.Session, subcommand, name, id st
 // checkSetAlias describes the current and the new key of an alias, and turns to their home. It fails if the new key is
 // pending deletion, if create finds that the alias exists, or if retarget finds that it does not.
 func checkSetAlias(ctx context.Context, s *cli.Session, subcommand, name, id string) (old, k kms.Key, err error) {
-	k, err = describeAndCheckState(ctx, s, id, subcommand+" alias", "PendingDeletion")
+	op := operation{protocol.ActionUpdateAlias, subcommand + " alias"}
+	if subcommand == "create" {
+		op.action = protocol.ActionCreateAlias
+	}
+	k, err = describeAndCheckState(ctx, s, id, op)
 	if err != nil {
 		return old, k, err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/kms"
@@ -51,17 +52,22 @@ func printDryRunOutcome(s *cli.Session, outcome, id string) error {
 	})
 }
 
-// describeAndCheckState describes a key and returns an error if the key is in one of invalidStates. The error names
-// operation as the thing that is not possible.
-func describeAndCheckState(
-	ctx context.Context,
-	s *cli.Session,
-	ref, operation string,
-	invalidStates ...string,
-) (kms.Key, error) {
+// operation is a change of a key: its action in the API, and its name in messages.
+type operation struct{ action, verb string }
+
+// The operations that have scopeFlags. Their verbs are the names of their subcommands.
+var (
+	opEnable   = operation{protocol.ActionEnableKey, "enable"}
+	opDisable  = operation{protocol.ActionDisableKey, "disable"}
+	opDelete   = operation{protocol.ActionScheduleKeyDeletion, "delete"}
+	opUndelete = operation{protocol.ActionCancelKeyDeletion, "undelete"}
+)
+
+// describeAndCheckState describes a key and returns an error if its state rules out op.
+func describeAndCheckState(ctx context.Context, s *cli.Session, ref string, op operation) (kms.Key, error) {
 	k, err := s.Describe(ctx, ref)
 	if err == nil {
-		err = cli.RejectStates(k, operation, invalidStates...)
+		err = cli.CheckState(k, op.action, op.verb)
 	}
 	return k, err
 }
@@ -110,9 +116,9 @@ command asks once in a terminal, goes on past a failure, and reports each key.
 			return err
 		}
 		if len(keys) > 1 {
-			return setChange{operation: "enable", scope: scope, apply: (*kms.Client).EnableKey}.run(ctx, s, &f, keys, nil)
+			return setChange{operation: opEnable, scope: scope, apply: (*kms.Client).EnableKey}.run(ctx, s, &f, keys, nil)
 		}
-		id, err := scope.findKey(ctx, s, keys[0], "enable")
+		id, err := scope.findKey(ctx, s, keys[0], opEnable)
 		if err != nil {
 			return err
 		}
@@ -121,7 +127,7 @@ command asks once in a terminal, goes on past a failure, and reports each key.
 			return err
 		}
 		if f.DryRun && !s.Explain {
-			return scope.dryRun(ctx, s, id, "enable", "PendingDeletion", "PendingImport")
+			return scope.dryRun(ctx, s, id, opEnable)
 		}
 		return scope.print(s, change, changeResult{Done: "enabled", Key: id, State: "Enabled"}, "key "+id+" is enabled")
 	})
@@ -156,11 +162,12 @@ region's keys, so repeat the command in the partner for its --local keys.
 			if err := f.Check(s); err != nil {
 				return err
 			}
-			return setChange{operation: "disable", scope: scope, apply: (*kms.Client).DisableKey}.run(ctx, s, &f, keys, tags)
+			change := setChange{operation: opDisable, scope: scope, apply: (*kms.Client).DisableKey}
+			return change.run(ctx, s, &f, keys, tags)
 		}
 		return confirmAndApply(ctx, s, &f, keys[0], destructiveChange{
 			scope:     &scope,
-			operation: "disable",
+			operation: opDisable,
 			outcome:   "disabled",
 			newState:  "Disabled",
 			prompt:    "disable it",
@@ -170,7 +177,6 @@ region's keys, so repeat the command in the partner for its --local keys.
 			previewLines: []string{
 				"  takes effect", "on every node when this command returns; to undo: meridian key enable" + scope.flag(),
 			},
-			invalidStates: []string{"PendingDeletion", "PendingImport"},
 		})
 	})
 	cli.AddKeySetFlag(c, &tags)
@@ -206,7 +212,7 @@ encrypted under it is lost. Older backups still hold the key.
 		}
 		return confirmAndApply(ctx, s, &f, key, destructiveChange{
 			scope:     &scope,
-			operation: "delete",
+			operation: opDelete,
 			outcome:   "waiting to be deleted",
 			newState:  "PendingDeletion",
 			prompt:    "delete it",
@@ -218,8 +224,7 @@ encrypted under it is lost. Older backups still hold the key.
 				"  unusable", "on every node when this command returns",
 				"  to cancel", "meridian key undelete" + scope.flag() + ", and then meridian key enable" + scope.flag(),
 			},
-			invalidStates: []string{"PendingDeletion"},
-			check:         cli.CheckUnprotected,
+			check: cli.CheckUnprotected,
 		})
 	})
 	f.AddTo(c)
@@ -232,15 +237,14 @@ encrypted under it is lost. Older backups still hold the key.
 // destructiveChange describes a command that makes a key unusable, temporarily or permanently, and therefore needs
 // confirmation.
 type destructiveChange struct {
-	operation     string              // names the change in messages, such as "disable"
-	outcome       string              // completes "key ID is ..."
-	newState      string              // the key's state afterwards
-	prompt        string              // names the change in the confirmation prompt, such as "disable it"
-	deleteAt      string              // when the key will be deleted, if ever
-	previewLines  []string            // label and value pairs that the preview adds
-	invalidStates []string            // key states that rule the change out
-	check         func(kms.Key) error // an additional precondition; may be nil
-	scope         *scopeFlags         // nil if the change is always regional
+	operation    operation
+	outcome      string              // completes "key ID is ..."
+	newState     string              // the key's state afterwards
+	prompt       string              // names the change in the confirmation prompt, such as "disable it"
+	deleteAt     string              // when the key will be deleted, if ever
+	previewLines []string            // label and value pairs that the preview adds
+	check        func(kms.Key) error // an additional precondition; may be nil
+	scope        *scopeFlags         // nil if the change is always regional
 
 	apply func(c *kms.Client, id string) (kms.StateChange, error)
 }
@@ -275,7 +279,7 @@ func confirmAndApply(
 	if err != nil {
 		return err
 	}
-	if err := scope.rejectStates(k, change.operation, change.invalidStates...); err != nil {
+	if err := scope.checkState(k, change.operation); err != nil {
 		return err
 	}
 	if change.check != nil && !s.Explain {
@@ -302,7 +306,7 @@ func confirmAndApply(
 		return err
 	}
 	if f.DryRun && !s.Explain {
-		return changeResult{Use: k.Use}.printDryRun(s, change.operation, scope.subject(k))
+		return changeResult{Use: k.Use}.printDryRun(s, change.operation.verb, scope.subject(k))
 	}
 	result := changeResult{
 		Done:     change.outcome,

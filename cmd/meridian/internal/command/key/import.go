@@ -244,7 +244,7 @@ func findImportableKey(ctx context.Context, s *cli.Session, keyArg string) (kms.
 		return k, err
 	}
 	warnMaterialIsRegional(ctx, s, k)
-	return k, cli.RejectStates(k, "import", "PendingDeletion")
+	return k, cli.CheckState(k, protocol.ActionImportKeyMaterial, "import")
 }
 
 // sendImport calls ImportKeyMaterial with wrapped material in Base64, and prints the result.
@@ -283,7 +283,7 @@ the root key.`,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		return confirmAndApply(ctx, s, &f, key, destructiveChange{
-			operation: "delete the material of",
+			operation: operation{protocol.ActionDeleteKeyMaterial, "delete the material of"},
 			apply:     func(c *kms.Client, id string) (kms.StateChange, error) { return c.DeleteKeyMaterial(ctx, id) },
 			outcome:   "without material",
 			newState:  "PendingImport",

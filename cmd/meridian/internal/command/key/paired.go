@@ -36,10 +36,9 @@ func homeOf(k kms.Key) string {
 	return k.Region
 }
 
-// describeForChange describes a key in its home, for the dry run of a change that needs the home of a paired key, and
-// that a pending deletion rules out.
-func describeForChange(ctx context.Context, s *cli.Session, id, operation string) (kms.Key, error) {
-	k, err := describeAndCheckState(ctx, s, id, operation, "PendingDeletion")
+// describeForChange describes a key in its home, for the dry run of a change that needs the home of a paired key.
+func describeForChange(ctx context.Context, s *cli.Session, id string, op operation) (kms.Key, error) {
+	k, err := describeAndCheckState(ctx, s, id, op)
 	if err == nil {
 		err = checkHome(ctx, s, &k)
 	}
@@ -47,21 +46,21 @@ func describeForChange(ctx context.Context, s *cli.Session, id, operation string
 }
 
 // checkChangeOfPair returns an error if a change of state without a scope does not suit a paired key. It warns if the
-// change leaves out a third region. operation is the name of the subcommand.
-func checkChangeOfPair(ctx context.Context, s *cli.Session, k *kms.Key, operation string) error {
-	if operation != "disable" {
-		if err := s.RequirePrimary(ctx, k, "key "+operation); err != nil {
+// change leaves out a third region.
+func checkChangeOfPair(ctx context.Context, s *cli.Session, k *kms.Key, op operation) error {
+	if op != opDisable {
+		if err := s.RequirePrimary(ctx, k, "key "+op.verb); err != nil {
 			return err
 		}
 	}
 	switch {
 	case !s.HasThirdRegion(ctx, *k):
-	case operation == "delete", operation != "disable" && k.MultiRegion.IsBlocked():
+	case op == opDelete, op != opDisable && k.MultiRegion.IsBlocked():
 		return clierr.UsageError("key %s is in the regions %s, and not only in its pair: pass --everywhere to %s it",
-			k.ID, k.MultiRegion, operation)
+			k.ID, k.MultiRegion, op.verb)
 	default:
 		s.WarnAlways("this command affects only the pair, but key %s is in the regions %s. To %s it in all of them, "+
-			"pass --everywhere.", k.ID, k.MultiRegion, operation)
+			"pass --everywhere.", k.ID, k.MultiRegion, op.verb)
 	}
 	return nil
 }

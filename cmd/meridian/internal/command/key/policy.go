@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -182,7 +183,7 @@ func confirmKeyPolicy(
 	k kms.Key,
 	ref, policy string,
 ) (preview changeResult, err error) {
-	if err := cli.RejectStates(k, "put policy", "PendingDeletion"); err != nil {
+	if err := cli.CheckState(k, protocol.ActionSetKeyPolicy, "put policy"); err != nil {
 		return preview, err
 	}
 	if err := f.LoadPreview(ctx, s, &k); err != nil {

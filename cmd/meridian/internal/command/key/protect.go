@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
@@ -41,7 +42,7 @@ can still be disabled, and material that was imported with --expires expires.`,
 		result := changeResult{Done: outcome, Key: id}
 		result.ResponseInfo, err = s.CheckOnlyIf(dryRun).SetDeletionProtection(ctx, id, !off, description)
 		if err == nil && dryRun && !s.Explain {
-			k, err := describeForChange(ctx, s, id, "protect")
+			k, err := describeForChange(ctx, s, id, operation{protocol.ActionSetDeletionProtection, "protect"})
 			if err != nil {
 				return err
 			}

@@ -220,7 +220,7 @@ func (f *rotateFlags) setPolicy(ctx context.Context, s *cli.Session, keyArg stri
 // describeRotatableKey describes a key for a dry run, and fails if the key's state, origin, spec or region rules out
 // a new version.
 func describeRotatableKey(ctx context.Context, s *cli.Session, ref string) (kms.Key, error) {
-	k, err := describeAndCheckState(ctx, s, ref, "rotate", "Disabled", "PendingDeletion", "PendingImport")
+	k, err := describeAndCheckState(ctx, s, ref, operation{protocol.ActionCreateKeyVersion, "rotate"})
 	if err == nil && strings.EqualFold(k.Origin, cli.OriginExternal) {
 		err = clierr.Fail(clierr.ExitFailed, fmt.Errorf(
 			"key %s has origin EXTERNAL, so it can have only one version", k.ID))

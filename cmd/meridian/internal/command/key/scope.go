@@ -70,27 +70,27 @@ func (f scopeFlags) flag() string {
 }
 
 // check returns an error if the flags do not suit the key. It turns to the home of a paired key and updates k, if the
-// change needs that. operation is the name of the subcommand.
-func (f scopeFlags) check(ctx context.Context, s *cli.Session, k *kms.Key, operation string) error {
+// change needs that.
+func (f scopeFlags) check(ctx context.Context, s *cli.Session, k *kms.Key, op operation) error {
 	r := k.MultiRegion
 	switch {
 	case f.appliesToPair(*k):
-		return checkChangeOfPair(ctx, s, k, operation)
+		return checkChangeOfPair(ctx, s, k, op)
 	case r == nil:
 		return nil
-	case f.everywhere && operation == "disable":
+	case f.everywhere && op == opDisable:
 		return adviseOnDisable(s.RequirePrimary(ctx, k, "--everywhere"), k)
 	case f.everywhere:
 		return s.RequirePrimary(ctx, k, "--everywhere")
 	case k.IsShared() && !f.here:
 		return clierr.UsageError("key %s is in the regions %s: pass --everywhere to %s it in all of them, or --here "+
-			"for %s alone", k.ID, r, operation, k.Region)
-	case operation == "delete" && k.IsShared() && r.Primary == k.Region && k.Pairing.IsPaired():
+			"for %s alone", k.ID, r, op.verb, k.Region)
+	case op == opDelete && k.IsShared() && r.Primary == k.Region && k.Pairing.IsPaired():
 		return fmt.Errorf("key %s is paired, and cannot be deleted in its home region alone: omit --here", k.ID)
-	case operation == "delete" && k.IsShared() && r.Primary == k.Region:
+	case op == opDelete && k.IsShared() && r.Primary == k.Region:
 		return fmt.Errorf("key %s cannot be deleted in its primary region alone: pass --everywhere, or first remove "+
 			"its replicas or promote one of them", k.ID)
-	case operation == "enable" && r.IsBlocked():
+	case op == opEnable && r.IsBlocked():
 		return fmt.Errorf("key %s was %sd everywhere, and one region cannot undo that: run %s in its primary region",
 			k.ID, r.LastOrder, liftOrderCommand(k.ID, r))
 	}
@@ -129,27 +129,24 @@ func liftOrderCommand(id string, r *kms.KeyRegions) string {
 	return "meridian key enable " + id + " --everywhere"
 }
 
-// rejectStates is like cli.RejectStates, but allows a global change that repeats the last one, because that may not
-// have reached every region. A global change also does not depend on whether this region has the key's imported
-// material.
-func (f scopeFlags) rejectStates(k kms.Key, operation string, states ...string) error {
+// checkState is like cli.CheckState, but allows a global change that repeats the last one, because that may not have
+// reached every region. A global change also does not depend on whether this region has the key's imported material.
+func (f scopeFlags) checkState(k kms.Key, op operation) error {
 	if r := k.MultiRegion; f.everywhere && r != nil {
 		switch {
-		case operation == "delete":
+		case op == opDelete, op == opUndelete && r.IsBlocked():
 			return nil
-		case operation != "undelete":
-			return cli.RejectStates(k, operation, "PendingDeletion")
-		case r.LastOrder == "delete", r.LastOrder == "disable":
+		case op != opUndelete && k.State == protocol.StatePendingImport:
 			return nil
 		}
 	}
-	return cli.RejectStates(k, operation, states...)
+	return cli.CheckState(k, op.action, op.verb)
 }
 
 // findKey returns the id of a key after checking the flags against it. A key that is given by id or ARN passes if the
 // caller may not describe it, because the change itself needs no such permission. If such a key is not found, findKey
 // returns its reference with the error, because it may be soft-deleted.
-func (f scopeFlags) findKey(ctx context.Context, s *cli.Session, key, operation string) (string, error) {
+func (f scopeFlags) findKey(ctx context.Context, s *cli.Session, key string, op operation) (string, error) {
 	ref, err := s.KeyRef(ctx, key)
 	if err != nil {
 		return "", err
@@ -167,11 +164,11 @@ func (f scopeFlags) findKey(ctx context.Context, s *cli.Session, key, operation 
 	case err != nil:
 		return ref, err
 	}
-	if operation == "undelete" && f.here && k.IsShared() && k.MultiRegion.LastOrder == "delete" {
+	if op == opUndelete && f.here && k.IsShared() && k.MultiRegion.LastOrder == "delete" {
 		s.WarnAlways("key %s stays disabled, and its other regions will still delete it. To undo that: %s",
 			k.ID, liftOrderCommand(k.ID, k.MultiRegion))
 	}
-	return k.ID, f.check(ctx, s, &k, operation)
+	return k.ID, f.check(ctx, s, &k, op)
 }
 
 // warnMaterialIsRegional warns that a change of a replicated key's imported material does not reach its other regions.
@@ -215,15 +212,15 @@ func describeIfVisible(ctx context.Context, s *cli.Session, id string) (kms.Key,
 }
 
 // dryRun checks that the state of a key allows a change, and prints what would be done.
-func (f scopeFlags) dryRun(ctx context.Context, s *cli.Session, id, operation string, invalidStates ...string) error {
+func (f scopeFlags) dryRun(ctx context.Context, s *cli.Session, id string, op operation) error {
 	k, err := s.Describe(ctx, id)
 	if err != nil {
 		return err
 	}
-	if err := f.rejectStates(k, operation, invalidStates...); err != nil {
+	if err := f.checkState(k, op); err != nil {
 		return err
 	}
-	return printDryRun(s, operation, f.subject(k), "")
+	return printDryRun(s, op.verb, f.subject(k), "")
 }
 
 // subject names a key in the result of a dry run.

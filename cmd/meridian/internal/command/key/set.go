@@ -9,7 +9,7 @@ import (
 
 // setChange enables or disables several keys. It goes on past a key that fails.
 type setChange struct {
-	operation string // "enable" or "disable"
+	operation operation // opEnable or opDisable
 	scope     scopeFlags
 	apply     func(*kms.Client, context.Context, string, kms.Scope) (kms.StateChange, error)
 }
@@ -21,16 +21,16 @@ func (c setChange) run(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags,
 		return err
 	}
 	set.Each(ctx, func(_ int, k *cli.SetKey) error {
-		if c.operation == "disable" && cli.IsDeletedEverywhere(k.Key) {
+		if c.operation == opDisable && cli.IsDeletedEverywhere(k.Key) {
 			k.Done = "already waiting to be deleted"
 			return nil
 		}
 		if err := c.scope.check(ctx, k.Session, &k.Key, c.operation); err != nil {
 			return err
 		}
-		return c.scope.rejectStates(k.Key, c.operation, "PendingDeletion", "PendingImport")
+		return c.scope.checkState(k.Key, c.operation)
 	})
-	if err := set.Confirm(f, c.operation); err != nil {
+	if err := set.Confirm(f, c.operation.verb); err != nil {
 		return err
 	}
 	set.Each(ctx, func(_ int, k *cli.SetKey) error {
@@ -41,7 +41,7 @@ func (c setChange) run(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags,
 		if err != nil {
 			return err
 		}
-		k.Done = c.operation + "d"
+		k.Done = c.operation.verb + "d"
 		if f.DryRun {
 			k.Done = "would be " + k.Done
 		}

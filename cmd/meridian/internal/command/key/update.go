@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
@@ -31,7 +32,7 @@ func newKeyUpdateCommand(v *cli.APICommand) *cobra.Command {
 		result := changeResult{Done: "updated", Key: id}
 		result.ResponseInfo, err = s.CheckOnlyIf(dryRun).UpdateKeyDescription(ctx, id, description)
 		if err == nil && dryRun && !s.Explain {
-			k, err := describeForChange(ctx, s, id, "update")
+			k, err := describeForChange(ctx, s, id, operation{protocol.ActionUpdateKeyDescription, "update"})
 			if err != nil {
 				return err
 			}

@@ -295,7 +295,7 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 	}
 	if !s.Explain {
 		if err := errors.Join(
-			cli.RejectStates(k, "retiring it", "PendingDeletion"), cli.CheckUnprotected(k), f.Check(s),
+			cli.CheckState(k, protocol.ActionScheduleKeyDeletion, "retiring it"), cli.CheckUnprotected(k), f.Check(s),
 		); err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -52,7 +53,8 @@ func retireSet(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireF
 		if err := each[i].findScope(ctx, k.Session, &k.Key); err != nil || cli.IsDeletedEverywhere(k.Key) {
 			return err
 		}
-		return cmp.Or(cli.RejectStates(k.Key, "retiring it", "PendingDeletion"), cli.CheckUnprotected(k.Key))
+		stateErr := cli.CheckState(k.Key, protocol.ActionScheduleKeyDeletion, "retiring it")
+		return cmp.Or(stateErr, cli.CheckUnprotected(k.Key))
 	})
 	if set.Err() != nil {
 		return refuse()
