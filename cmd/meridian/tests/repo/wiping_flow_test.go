@@ -55,7 +55,6 @@ func union(a, b heldSecrets) heldSecrets {
 // secretFlow is a walk through one function.
 type secretFlow struct {
 	*program
-	tracked  *regexp.Regexp  // matches the types whose values are followed
 	untyped  []string        // the places that hold a secret although their type does not say so
 	seen     map[string]bool // the places of untyped that the function has
 	dropped  findings
@@ -70,10 +69,9 @@ type secretFlow struct {
 }
 
 // followSecrets walks through a function. The result's field dropped names the secrets that it may drop.
-func (p *program) followSecrets(function *ast.FuncDecl, tracked *regexp.Regexp, untyped []string) *secretFlow {
+func (p *program) followSecrets(function *ast.FuncDecl, untyped []string) *secretFlow {
 	f := &secretFlow{
 		program: p,
-		tracked: tracked,
 		untyped: untyped,
 		seen:    map[string]bool{},
 		dropped: findings{},
@@ -167,7 +165,7 @@ func (f *secretFlow) walkStatement(statement ast.Stmt) {
 		}
 	case *ast.ExprStmt:
 		f.evaluate(s.X)
-		if f.isCall(s.X) && f.tracked.MatchString(f.info.TypeOf(s.X).String()) {
+		if f.isCall(s.X) && secretType.MatchString(f.info.TypeOf(s.X).String()) {
 			f.dropped["_"] = f.files.Position(s.Pos())
 		}
 		if strings.HasPrefix(types.ExprString(s.X), "panic(") {
@@ -342,7 +340,7 @@ func (f *secretFlow) move(from []place, target ast.Expr) {
 		case !isVariable && slices.Contains(f.untyped, secret.String()): // The function must wipe it all the same.
 		case !isVariable:
 			delete(f.held, secret)
-		case to.variable != nil && f.tracked.MatchString(to.variable.Type().String()):
+		case to.variable != nil && secretType.MatchString(to.variable.Type().String()):
 			delete(f.held, secret)
 			f.hold(to, err)
 		case to.variable != nil:
@@ -376,7 +374,7 @@ func (f *secretFlow) fill(target ast.Expr, result types.Type, err types.Object) 
 
 // secretsInType returns "" for a secret, and the names of the plaintext fields for a response of the API.
 func (f *secretFlow) secretsInType(t types.Type) (fields []string) {
-	if f.tracked.MatchString(t.String()) {
+	if secretType.MatchString(t.String()) {
 		return []string{""}
 	}
 	if pointer, ok := t.(*types.Pointer); ok {
@@ -384,7 +382,7 @@ func (f *secretFlow) secretsInType(t types.Type) (fields []string) {
 	}
 	if structure, ok := t.Underlying().(*types.Struct); ok {
 		for field := range structure.Fields() {
-			if name := field.Type().String(); name == "meridian/cluster/api/client.Plaintext" && f.tracked.MatchString(name) {
+			if field.Type().String() == "meridian/cluster/api/client.Plaintext" {
 				fields = append(fields, "."+field.Name())
 			}
 		}
@@ -470,7 +468,7 @@ func (f *secretFlow) takenBy(call *ast.CallExpr, depth int) (places []place) {
 	for i, argument := range call.Args[:min(len(call.Args), parameters.Len())] {
 		parameter := parameters.At(i)
 		kind := parameter.Type().String()
-		isSecret := f.tracked.MatchString(kind)
+		isSecret := secretType.MatchString(kind)
 		if !isSecret && kind != "[]byte" {
 			continue
 		}

@@ -73,7 +73,7 @@ func (p *program) droppedSecrets(t *testing.T, untyped map[string][]string) find
 			continue
 		}
 		name = shortName(name)
-		flow := p.followSecrets(function, secretType, untyped[name])
+		flow := p.followSecrets(function, untyped[name])
 		seen[name] = flow.seen
 		for secret := range flow.dropped {
 			delete(flow.dropped, secret+returnsEarly)
