@@ -86,14 +86,13 @@ func (r *region) setMemberRole(revision uint64, role storepb.Seat_Role) {
 	}}}})
 }
 
-func (r *region) join() *fakeNode {
+func (r *region) join() {
 	n := new(fakeNode)
 	r.start(n, Config{
 		Path: filepath.Join(memdir.New(r.tb), "usage.db"), Process: 1, First: true, State: r,
 		Now: func() time.Time { return r.now }, Logger: slog.New(slog.DiscardHandler),
 	})
 	r.nodes = append(r.nodes, n)
-	return n
 }
 
 func (r *region) start(n *fakeNode, cfg Config) {

@@ -201,7 +201,7 @@ func (m *fileMove) prepare(ctx context.Context, path string, f *pendingFile) (er
 
 func (f *pendingFile) close() {
 	if f.original != nil {
-		f.original.Close()
+		_ = f.original.Close() // It was only read.
 	}
 }
 

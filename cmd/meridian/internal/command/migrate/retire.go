@@ -325,7 +325,7 @@ func (r *retirement) findScope(ctx context.Context, s *cli.Session, k *kms.Key) 
 	}
 	r.elsewhere = k.CheckPrimary("retiring the key")
 	if r.elsewhere != nil {
-		return nil
+		return nil //nolint:nilerr // The callers decide whether r.elsewhere is a failure.
 	}
 	if !s.Explain {
 		s.WarnOfPartnerDefault(ctx, *k)
