@@ -37,7 +37,7 @@ var unwipedSecrets = map[string][]string{
 		"cluster/keys.Unsealer.install: ring",
 		"cluster/keys.withRing: closed",
 		"cluster/keys.withRing: ring (early return)",
-		"migrate/remote.MoveIn.decryptRouted: decrypted",
+		"cluster/migrate/remote.MoveIn.decryptRouted: decrypted",
 		"store/textfile.ReadSecret: data (early return)",
 	},
 	"it is a test value, or no secret": {
