@@ -15,7 +15,8 @@ import (
 
 // typedClientUsers lists the packages that call the API only through package kms.
 var typedClientUsers = []string{
-	"cmd/meridian/internal/cli/...", commands + "...", "cmd/meridian/internal/console", "cmd/meridian/internal/regionstatus",
+	"cmd/meridian/internal/cli/...", commands + "...", "cmd/meridian/internal/console",
+	"cmd/meridian/internal/regionstatus", "cmd/meridian/internal/target",
 }
 
 // rawMethods are the methods of the clients that take the name of an action, and a parameter map or a response struct.

@@ -51,8 +51,8 @@ var unwipedSecrets = map[string][]string{
 		"crypto.workspace.release: w.aad (early return)",
 	},
 	"the command keeps the credential in a string, which cannot be wiped": {
-		"cli.AccessKeyFile.Read: text",
-		"cli.resolveSecretRef: secret",
+		"target.AccessKeyFile.Read: text",
+		"target.resolveSecretRef: secret",
 		"command/migrate.databaseURL: value (early return)",
 		"command/region.otherRegionFlags.readSecret: secret",
 	},
