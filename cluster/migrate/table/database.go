@@ -26,6 +26,8 @@ type database interface {
 	checkWritable(ctx context.Context) error
 	// classify returns the class of an error.
 	classify(err error) errorClass
+	// mayHaveTriggers reports whether an update may run code of the application. It can turn false after a write.
+	mayHaveTriggers() bool
 	// connect opens so many connections, and keeps them if the server grants them all.
 	connect(ctx context.Context, connections int) error
 	// dropConnections closes the idle connections, which may lead to a server that has been replaced.

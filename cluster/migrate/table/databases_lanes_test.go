@@ -12,7 +12,7 @@ import (
 	"meridian/cluster/migrate/undo"
 )
 
-// laneRows fills all lanes, and leaves one more part.
+// laneRows is a first row, which shows whether there are triggers, and a batch that fills all lanes.
 const laneRows = batchRows + 1
 
 // overlapCounter counts the transactions that are in progress at the same time.
@@ -43,9 +43,13 @@ func swapFromAfar(t *testing.T, s *server, name string) (peak int64) {
 		key := fmt.Sprintf("k%06d", i+1)
 		changes[i].Change = undo.Change{Key: key, Before: []byte("abc"), After: []byte(key)}
 	}
-	results, err := table.swapAll(t.Context(), changes, true)
-	if err != nil {
-		t.Fatal(err)
+	var results []swapResult
+	for _, batch := range [][]change{changes[:1], changes[1:]} {
+		more, err := table.swapAll(t.Context(), batch, true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		results = append(results, more...)
 	}
 	records, err := table.lookUp(t.Context(), keysOfChanges(changes))
 	if err != nil {
@@ -60,10 +64,16 @@ func swapFromAfar(t *testing.T, s *server, name string) (peak int64) {
 }
 
 func TestDistantTableIsWrittenOnSeveralConnections(t *testing.T) {
-	s := servers(t)["postgres"]
-	s.createWithTextKeys(t, "far", laneRows)
-	if peak := swapFromAfar(t, s, "far"); peak < 2 || peak > maxLanes {
-		t.Errorf("%d transactions overlapped, want 2 to %d", peak, maxLanes)
+	for name, s := range servers(t) {
+		t.Run(name, func(t *testing.T) {
+			if name == "mysql" && !s.isMariaDB(t) {
+				t.Skip("MySQL does not tell whether a table has triggers")
+			}
+			s.createWithTextKeys(t, "far", laneRows)
+			if peak := swapFromAfar(t, s, "far"); peak < 2 || peak > maxLanes {
+				t.Errorf("%d transactions overlapped, want 2 to %d", peak, maxLanes)
+			}
+		})
 	}
 }
 
@@ -80,7 +90,9 @@ func TestTriggerDoesNotRaceWithItself(t *testing.T) {
 				body += " RETURN NEW;"
 			}
 			s.trigger(t, "chained", "AFTER", body)
-			swapFromAfar(t, s, "chained")
+			if peak := swapFromAfar(t, s, "chained"); peak != 1 {
+				t.Errorf("%d transactions overlapped, want 1", peak)
+			}
 			var n int
 			err := s.db.QueryRowContext(t.Context(), "SELECT COUNT(DISTINCT previous) FROM chain").Scan(&n)
 			if err != nil || n != laneRows {

@@ -184,6 +184,8 @@ func (f *fake) part(_ context.Context, key string, index int64) ([]byte, error) 
 	return rest[:min(len(rest), partLength)], nil
 }
 
+func (f *fake) mayHaveTriggers() bool { return false }
+
 func (f *fake) connect(context.Context, int) error { return nil }
 
 func (f *fake) dropConnections() {}

@@ -38,17 +38,20 @@ const (
 // lanes decides how many parts are in progress at once.
 type lanes struct {
 	trip        time.Duration // to the database and back
-	limit       int           // the most that are safe
+	free        int           // connections that the server would still grant
 	connected   sync.Once
 	count       int
 	serialUntil atomic.Int64 // in Unix nanoseconds
 }
 
 // laneCount returns the number of parts that may now be in progress at once. The first call opens their connections.
-// If the server or a pooler does not grant them all, there is one lane, which leaves the rest to the application.
-func (t *Table) laneCount(ctx context.Context) int {
+// They take at most a quarter of the free ones. If the server or a pooler does not grant them all, there is one lane.
+//
+// A table with a trigger is written in one lane. A trigger that reads and then writes, as for a chain of audit records,
+// would otherwise race with itself.
+func (t *Table) laneCount(ctx context.Context, mode txMode) int {
 	t.lanes.connected.Do(func() {
-		count := min(minLanes+int(t.lanes.trip/tripPerLane), maxLanes, t.lanes.limit)
+		count := min(minLanes+int(t.lanes.trip/tripPerLane), maxLanes, t.lanes.free/4)
 		connections := count
 		if t.run != nil {
 			connections++ // a run reads pages meanwhile
@@ -58,7 +61,7 @@ func (t *Table) laneCount(ctx context.Context) int {
 			t.lanes.count = count
 		}
 	})
-	if time.Now().UnixNano() < t.lanes.serialUntil.Load() {
+	if mode == modeWrite && t.db.mayHaveTriggers() || time.Now().UnixNano() < t.lanes.serialUntil.Load() {
 		return 1
 	}
 	return t.lanes.count
@@ -66,7 +69,7 @@ func (t *Table) laneCount(ctx context.Context) int {
 
 // partSize returns the number of rows for one transaction.
 func (t *Table) partSize(ctx context.Context, mode txMode) int {
-	switch isSerial := t.laneCount(ctx) == 1; {
+	switch isSerial := t.laneCount(ctx, mode) == 1; {
 	case isSerial && mode == modeWrite:
 		return min(max(partRows, int(t.lanes.trip/tripPerRow)), batchRows/2)
 	case isSerial: // a read locks nothing
@@ -91,13 +94,13 @@ func inParts[Item, Result any](
 	}
 	parts := slices.Collect(slices.Chunk(items, size))
 	results := make([][]Result, len(parts))
-	if len(parts) > 1 {
+	if len(parts) > 1 && t.laneCount(ctx, mode) > 1 {
 		var running sync.WaitGroup
-		busy := make(chan struct{}, t.laneCount(ctx))
+		busy := make(chan struct{}, t.laneCount(ctx, mode))
 		for i, part := range parts {
 			busy <- struct{}{}
 			running.Go(func() {
-				results[i] = attemptInLane(ctx, t, part, quickly)
+				results[i] = attemptInLane(ctx, t, mode, part, quickly)
 				<-busy
 			})
 		}
@@ -118,9 +121,9 @@ func inParts[Item, Result any](
 
 // attemptInLane makes one attempt at a part, unless there is only one lane. It returns nil if the part is not done.
 func attemptInLane[Item, Result any](
-	ctx context.Context, t *Table, part []Item, do func(context.Context, []Item) ([]Result, error),
+	ctx context.Context, t *Table, mode txMode, part []Item, do func(context.Context, []Item) ([]Result, error),
 ) []Result {
-	if t.laneCount(ctx) == 1 {
+	if t.laneCount(ctx, mode) == 1 {
 		return nil
 	}
 	results, err := attempt(ctx, func(ctx context.Context) ([]Result, error) { return do(ctx, part) })
@@ -208,7 +211,7 @@ const (
 // EstimateRun returns the time that the database needs for a run that writes so many rows. Call it after reading the
 // whole table, which a run does twice: before it writes, and in its final check.
 func (t *Table) EstimateRun(ctx context.Context, rows int64) time.Duration {
-	perRound := int64(t.partSize(ctx, modeWrite) * t.laneCount(ctx))
+	perRound := int64(t.partSize(ctx, modeWrite) * t.laneCount(ctx, modeWrite))
 	rounds := (rows + perRound - 1) / perRound
 	return 2*t.readTime + time.Duration(rounds)*tripsPerPart*t.lanes.trip + time.Duration(rows)*rowWriteTime
 }

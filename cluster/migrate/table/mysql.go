@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/go-sql-driver/mysql"
 )
@@ -25,6 +26,8 @@ type mySQL struct {
 	// byKey is the table with the key's index forced, because a scan would lock other rows too.
 	byKey string
 	keep  string // further assignments of each update: see keepAutomatic
+
+	knowsTriggers, lacksTriggers atomic.Bool // see noteTriggers
 }
 
 const mySQLQuote = '`'
@@ -215,14 +218,37 @@ func (m *mySQL) update(ctx context.Context, tx *sql.Tx, changes []change, dry bo
 		}
 		_, err = tx.ExecContext(ctx, query, s.args...)
 		changes = changes[s.rows:]
-		if err != nil || len(changes) == 0 {
+		switch {
+		case err == nil && len(changes) == 0 && !m.knowsTriggers.Load():
+			return m.noteTriggers(ctx, tx)
+		case err != nil || len(changes) == 0:
 			return err
 		}
 	}
 }
 
-// laneLimit allows one lane, because the catalog hides a table's triggers from most users. See [postgres.laneLimit].
-func (m *mySQL) laneLimit(context.Context) (int, error) { return 1, nil }
+func (m *mySQL) mayHaveTriggers() bool { return !m.lacksTriggers.Load() }
+
+// noteTriggers asks whether the update that the transaction has just made has run a trigger, because the catalog hides
+// triggers from most users. Only MariaDB has the counter.
+func (m *mySQL) noteTriggers(ctx context.Context, tx *sql.Tx) error {
+	var name, count string
+	err := tx.QueryRowContext(ctx, "SHOW SESSION STATUS LIKE 'Executed_triggers'").Scan(&name, &count)
+	if err != nil && !errors.Is(err, sql.ErrNoRows) {
+		return err
+	}
+	m.lacksTriggers.Store(count == "0")
+	m.knowsTriggers.Store(true)
+	return nil
+}
+
+// freeConnections counts only the user's own connections, unless it may see all.
+func (m *mySQL) freeConnections(ctx context.Context) (free int, err error) {
+	err = m.pool.QueryRowContext(ctx, `
+SELECT CAST(COALESCE(NULLIF(@@max_user_connections, 0), @@max_connections) AS SIGNED) - COUNT(*)
+FROM information_schema.PROCESSLIST`).Scan(&free)
+	return free, err
+}
 
 // classify classifies an error by its MySQL error number.
 func (m *mySQL) classify(err error) errorClass {

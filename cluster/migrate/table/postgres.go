@@ -17,6 +17,8 @@ type postgres struct {
 	*selection
 	pool  *sql.DB
 	table uint32 // oid
+	// hasTriggers is true if the table or a partition has a trigger for updates, or a rule.
+	hasTriggers bool
 }
 
 const postgresQuote = '"'
@@ -209,22 +211,17 @@ func (p *postgres) checkNotReadOnly(ctx context.Context, tx *sql.Tx) error {
 	return nil
 }
 
-// laneLimit allows one lane if the table has a trigger or rule for updates. One that reads and then writes, as for a
-// chain of audit records, would race with itself. Otherwise lanes may take a quarter of the free connections.
-func (p *postgres) laneLimit(ctx context.Context) (limit int, err error) {
-	const updateBit = 1 << 4 // of pg_trigger.tgtype
-	err = p.pool.QueryRowContext(ctx, "WITH RECURSIVE "+postgresFamily+`
-SELECT CASE
-	WHEN EXISTS (SELECT FROM family JOIN pg_trigger ON tgrelid = family.oid WHERE NOT tgisinternal AND tgtype & $2::int <> 0)
-		OR EXISTS (SELECT FROM pg_rewrite WHERE ev_class = $1::oid) THEN 1
-	ELSE LEAST(
-		current_setting('max_connections')::int - (SELECT count(datid) FROM pg_stat_activity),
-		(SELECT NULLIF(rolconnlimit, -1) - (SELECT count(*) FROM pg_stat_activity WHERE usesysid = r.oid)
-			FROM pg_roles AS r WHERE rolname = session_user),
-		(SELECT NULLIF(datconnlimit, -1) - (SELECT count(*) FROM pg_stat_activity WHERE datid = d.oid)
-			FROM pg_database AS d WHERE datname = current_database())) / 4
-	END`, p.table, updateBit).Scan(&limit)
-	return limit, err
+func (p *postgres) mayHaveTriggers() bool { return p.hasTriggers }
+
+func (p *postgres) freeConnections(ctx context.Context) (free int, err error) {
+	err = p.pool.QueryRowContext(ctx, `
+SELECT LEAST(
+	current_setting('max_connections')::int - (SELECT count(datid) FROM pg_stat_activity),
+	(SELECT NULLIF(rolconnlimit, -1) - (SELECT count(*) FROM pg_stat_activity WHERE usesysid = r.oid)
+		FROM pg_roles AS r WHERE rolname = session_user),
+	(SELECT NULLIF(datconnlimit, -1) - (SELECT count(*) FROM pg_stat_activity WHERE datid = d.oid)
+		FROM pg_database AS d WHERE datname = current_database()))`).Scan(&free)
+	return free, err
 }
 
 // classify classifies an error by its SQLSTATE.

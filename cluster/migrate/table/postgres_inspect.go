@@ -48,6 +48,9 @@ FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace WHERE c.oid 
 			ErrUnsupported, found,
 		)
 	}
+	if err := p.findTriggers(ctx); err != nil {
+		return err
+	}
 	p.name = found
 	p.from = found + " AS t"
 	if kind == "p" {
@@ -61,6 +64,13 @@ FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace WHERE c.oid 
 
 // postgresFamily is a common table expression for the table $1 and all that inherit from it.
 const postgresFamily = `family (oid) AS (SELECT $1::oid UNION SELECT inhrelid FROM pg_inherits JOIN family ON inhparent = oid)`
+
+func (p *postgres) findTriggers(ctx context.Context) error {
+	const updateBit = 1 << 4 // of pg_trigger.tgtype
+	return p.pool.QueryRowContext(ctx, "WITH RECURSIVE "+postgresFamily+`
+SELECT EXISTS (SELECT FROM family JOIN pg_trigger ON tgrelid = family.oid WHERE NOT tgisinternal AND tgtype & $2::int <> 0)
+	OR EXISTS (SELECT FROM pg_rewrite WHERE ev_class = $1::oid)`, p.table, updateBit).Scan(&p.hasTriggers)
+}
 
 func (p *postgres) findChildren(ctx context.Context) error {
 	p.children = nil

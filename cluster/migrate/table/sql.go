@@ -30,8 +30,9 @@ type dialect interface {
 	update(ctx context.Context, tx *sql.Tx, changes []change, dry bool) error
 	// checkNotReadOnly returns [errReadOnly] with the cause if the server does not accept writes.
 	checkNotReadOnly(ctx context.Context, tx *sql.Tx) error
-	// laneLimit returns how many transactions may write at once, with no harm to the data or the application.
-	laneLimit(ctx context.Context) (int, error)
+	// freeConnections returns about how many more connections the server would grant this user.
+	freeConnections(ctx context.Context) (int, error)
+	mayHaveTriggers() bool
 	classify(err error) errorClass
 }
 

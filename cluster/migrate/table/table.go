@@ -50,7 +50,7 @@ func Open(ctx context.Context, source *Source, spec Spec) (*Table, error) {
 		t.lanes.trip, err = retry(ctx, db, retryPolicy{timeout: openTimeout}, db.roundTrip)
 	}
 	if err == nil {
-		t.lanes.limit, err = retry(ctx, db, retryPolicy{timeout: openTimeout}, db.laneLimit)
+		t.lanes.free, err = retry(ctx, db, retryPolicy{timeout: openTimeout}, db.freeConnections)
 	}
 	if err != nil {
 		db.close()
