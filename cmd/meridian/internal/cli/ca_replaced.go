@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"meridian/cluster/membership/authority"
+	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/target"
 )
 
@@ -25,7 +26,7 @@ func (s *Session) updatedCA(ctx context.Context, trusted string) (string, error)
 		return "", fmt.Errorf("the response to DescribeCluster is malformed: %w", err)
 	}
 	var kept string
-	for _, certificate := range target.PEMCertificates([]byte(trusted)) {
+	for _, certificate := range config.PEMCertificates([]byte(trusted)) {
 		if string(certificate) == members.NewRoot || !hasSignedAny(certificate, bridge) {
 			kept += string(certificate)
 		}

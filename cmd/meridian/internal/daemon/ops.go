@@ -20,7 +20,6 @@ import (
 	"meridian/cluster/api/conns"
 	"meridian/cluster/base/fairshare"
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/healthcheck"
@@ -36,13 +35,13 @@ type opsNode interface {
 // opsServer serves /healthz, /readyz, /readyz/pair, /readyz/failback, /metrics and /status. It starts before the node
 // opens and stops after the node has closed.
 type opsServer struct {
-	node          atomic.Pointer[opsNode]                                 // nil until the node is open
-	statusNode    atomic.Pointer[opsNode]                                 // set earlier, once the node has a status
-	startupStatus atomic.Pointer[protocol.NodeStatus]                     // reported until statusNode is set
-	rootUse       atomic.Pointer[func(context.Context) *cli.RootKeyUsage] // nil until the node is open
-	checkPair     atomic.Pointer[func(context.Context) error]             // nil until the node is open
-	checkFailback atomic.Pointer[func(context.Context) error]             // nil until the API has started
-	lastPairCheck atomic.Pointer[time.Time]                               // the start, until /readyz/pair is requested
+	node          atomic.Pointer[opsNode]                                      // nil until the node is open
+	statusNode    atomic.Pointer[opsNode]                                      // set earlier, once the node has a status
+	startupStatus atomic.Pointer[protocol.NodeStatus]                          // reported until statusNode is set
+	rootUse       atomic.Pointer[func(context.Context) *protocol.RootKeyUsage] // nil until the node is open
+	checkPair     atomic.Pointer[func(context.Context) error]                  // nil until the node is open
+	checkFailback atomic.Pointer[func(context.Context) error]                  // nil until the API has started
+	lastPairCheck atomic.Pointer[time.Time]                                    // the start, until /readyz/pair is requested
 	stopping      atomic.Bool
 	servers       []*http.Server
 }
@@ -213,7 +212,7 @@ func (o *opsServer) handler(metrics *prometheus.Registry) http.Handler {
 	mux.HandleFunc("GET /status", o.handleStatus)
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set(protocol.HeaderListener, protocol.ListenerOps)
-		http.Error(w, cli.OpsNotFoundText, http.StatusNotFound)
+		http.Error(w, protocol.OpsNotFoundText, http.StatusNotFound)
 	})
 	mux.Handle("GET /metrics", promhttp.HandlerFor(metrics, promhttp.HandlerOpts{Registry: metrics}))
 	return mux
@@ -254,7 +253,7 @@ func writeText(w http.ResponseWriter, text string) {
 // handleStatus responds with the status of the node and of its region's members. The readiness check can take a while
 // to fail, so the members are queried concurrently with it.
 func (o *opsServer) handleStatus(w http.ResponseWriter, r *http.Request) {
-	response := cli.OpsStatus{
+	response := protocol.OpsStatus{
 		Version: process.Version(),
 		Status:  o.startupStatus.Load(),
 		Members: []protocol.MemberStatus{},
@@ -280,7 +279,7 @@ func (o *opsServer) handleStatus(w http.ResponseWriter, r *http.Request) {
 }
 
 // addMembers adds the status of the region's members to response, and the error if the query fails.
-func addMembers(ctx context.Context, response *cli.OpsStatus, n opsNode) {
+func addMembers(ctx context.Context, response *protocol.OpsStatus, n opsNode) {
 	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()
 	members, err := n.Members(ctx)

@@ -20,7 +20,6 @@ import (
 
 	"meridian/cluster/node"
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/healthcheck/healthchecktest"
 	"meridian/cmd/meridian/internal/sockettest"
@@ -111,11 +110,11 @@ func TestChecksOfLoadBalancers(t *testing.T) {
 
 func TestOpsStatus(t *testing.T) {
 	o := &opsServer{}
-	getStatus := func() cli.OpsStatus {
+	getStatus := func() protocol.OpsStatus {
 		t.Helper()
 		got := httptest.NewRecorder()
 		o.handler(prometheus.NewRegistry()).ServeHTTP(got, httptest.NewRequest(http.MethodGet, "/status", nil))
-		var status cli.OpsStatus
+		var status protocol.OpsStatus
 		if err := json.Unmarshal(got.Body.Bytes(), &status); err != nil {
 			t.Fatalf("%v: %s", err, got.Body.String())
 		}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"syscall"
 
-	"meridian/cmd/meridian/internal/target"
+	"meridian/cmd/meridian/internal/cli/process"
 )
 
 // openParentPipe opens the inherited pipe that text describes as FD:INODE. It returns nil if the descriptor is not that
@@ -29,7 +29,7 @@ func openParentPipe(text string) *os.File {
 // watchParent returns a context that is canceled when the parent process exits. This works only if the parent passed a
 // pipe for the purpose, as `meridian dev` and the tests do; otherwise ctx is returned unchanged.
 func (s *server) watchParent(ctx context.Context) context.Context {
-	pipe := openParentPipe(os.Getenv(target.ParentPipe))
+	pipe := openParentPipe(os.Getenv(process.ParentPipe))
 	if pipe == nil {
 		return ctx
 	}

@@ -14,7 +14,6 @@ import (
 	"meridian/cluster/access"
 	"meridian/cluster/node"
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/config"
 )
 
@@ -76,8 +75,8 @@ func queryRootUse(
 	ctx context.Context,
 	queryMembers func(context.Context, node.Topic, []byte) []node.PeerResponse,
 	ids []string,
-) *cli.RootKeyUsage {
-	var use cli.RootKeyUsage
+) *protocol.RootKeyUsage {
+	var use protocol.RootKeyUsage
 	for _, id := range ids {
 		request, _ := json.Marshal(access.ActivityQuery{AccessKeyID: id}) // marshaling strings cannot fail
 		for _, r := range queryMembers(ctx, access.Topic, request) {

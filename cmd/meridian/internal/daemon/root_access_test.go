@@ -10,7 +10,7 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/node"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cluster/protocol"
 )
 
 // The reports of three nodes on the use of root's access key are combined. The nodes last saw that key at 3:00, 5:00
@@ -30,7 +30,7 @@ func TestRootUseIsGatheredOverNodes(t *testing.T) {
 		}
 		return append(all, node.PeerResponse{Node: "n4", Err: errors.New("down")})
 	}
-	want := &cli.RootKeyUsage{LastUsed: at(5), KnownSince: at(2), UnreachableNodes: []string{"n4"}}
+	want := &protocol.RootKeyUsage{LastUsed: at(5), KnownSince: at(2), UnreachableNodes: []string{"n4"}}
 	if diff := cmp.Diff(want, queryRootUse(t.Context(), queryPeers, []string{"root"})); diff != "" {
 		t.Errorf("use of root's access key (-want +got):\n%s", diff)
 	}

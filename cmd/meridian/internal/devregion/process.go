@@ -15,12 +15,12 @@ import (
 	"syscall"
 	"time"
 
-	"meridian/cmd/meridian/internal/target"
+	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/store/bounded"
 )
 
 // Launcher starts server processes that do not outlive this process. On Linux the kernel kills them when this process
-// dies, and elsewhere they stop when the pipe that target.ParentPipe names closes.
+// dies, and elsewhere they stop when the pipe that process.ParentPipe names closes.
 type Launcher struct {
 	Binary string   // the meridian executable
 	Env    []string // the servers' environment; nil means that of this process
@@ -101,7 +101,7 @@ func (l *Launcher) Start(n *Node) (*Process, error) {
 	if cmd.Env == nil {
 		cmd.Env = os.Environ()
 	}
-	cmd.Env = append(slices.Clip(cmd.Env), target.ParentPipe+"=3:"+strconv.FormatUint(l.inode, 10))
+	cmd.Env = append(slices.Clip(cmd.Env), process.ParentPipe+"=3:"+strconv.FormatUint(l.inode, 10))
 	dieWithParent(cmd)
 
 	started := make(chan error)

@@ -77,7 +77,7 @@ func TestStatusThroughOneAPIEndpointMatchesStatusOnAHost(t *testing.T) {
 		"no quorum": {[]protocol.MemberStatus{down("b", "timed out"), down("c", "timed out")}, StateUnavailable},
 	} {
 		members := slices.Concat([]protocol.MemberStatus{leader}, c.others)
-		onHost := statusFromOps(&cli.OpsStatus{Ready: true, Status: leader.Status, Members: members})
+		onHost := statusFromOps(&protocol.OpsStatus{Ready: true, Status: leader.Status, Members: members})
 		remote := fetchThrough(t, apiEndpoint(t, reporting(t, members...)))
 		if got, want := remote.CheckSummary(false), onHost.CheckSummary(false); got != want || remote.State != c.state {
 			t.Errorf("%s: got %q, want state %s and %q", name, got, c.state, want)

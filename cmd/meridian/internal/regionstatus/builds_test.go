@@ -5,13 +5,12 @@ import (
 	"testing"
 
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/store"
 )
 
 func statusAndText(members []protocol.MemberStatus) (*Status, string) {
-	view := statusFromOps(&cli.OpsStatus{Ready: true, Status: members[0].Status, Members: members})
+	view := statusFromOps(&protocol.OpsStatus{Ready: true, Status: members[0].Status, Members: members})
 	var out strings.Builder
 	view.Write(&out, &cliout.Printer{Out: &out})
 	return &view, out.String()

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 )
 
 // Nodes report that they are near various limits. The region's status must have one warning for each resource, and its
@@ -26,7 +25,7 @@ func TestCapacityWarningsLeaveTheRegionHealthy(t *testing.T) {
 	all[0].Status.Nonces = nonces
 	nonces.Used++
 	all[1].Status.Nonces = nonces
-	view := statusFromOps(&cli.OpsStatus{Ready: true, Status: all[0].Status, Members: all})
+	view := statusFromOps(&protocol.OpsStatus{Ready: true, Status: all[0].Status, Members: all})
 	want := []Problem{
 		{"the region has 8 000 of at most 9 000 keys. Raise limits.keys on every node", runbookNearLimit},
 		{"the region has 40 of at most 50 issuers. That limit is fixed", runbookNearLimit},

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 )
 
 func TestStatusListsClocksThatDiffer(t *testing.T) {
@@ -33,7 +32,7 @@ func TestStatusListsClocksThatDiffer(t *testing.T) {
 					all[i].Status.Clock = now.Add(offset)
 				}
 			}
-			got := statusFromOps(&cli.OpsStatus{Status: all[0].Status, Members: all})
+			got := statusFromOps(&protocol.OpsStatus{Status: all[0].Status, Members: all})
 			if got.State != test.state {
 				t.Errorf("the state is %s; want %s", got.State, test.state)
 			}

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 )
 
 // Each case edits the status report of node c, one of three nodes in a healthy region. The region must count as
@@ -37,7 +36,7 @@ func TestConflictsBetweenNodesDegradeTheRegion(t *testing.T) {
 			m.Status.RootKeys = "new"
 		}
 		c.edit(all[2].Status)
-		view := statusFromOps(&cli.OpsStatus{Ready: true, Status: all[0].Status, Members: all})
+		view := statusFromOps(&protocol.OpsStatus{Ready: true, Status: all[0].Status, Members: all})
 		if view.State != c.state || !strings.Contains(view.CheckSummary(false), c.problem) {
 			t.Errorf("%s: got %q, want the state %v and the problem %q", name, view.CheckSummary(false), c.state, c.problem)
 		}

@@ -3,6 +3,7 @@ package regionstatus
 import (
 	"context"
 
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/kms"
 )
@@ -27,10 +28,10 @@ func describeOnce(ctx context.Context, s *cli.Session) (Status, error) {
 }
 
 // fetchReport calls DescribeStatus, and returns its response in the form of an ops listener's.
-func fetchReport(ctx context.Context, c *kms.Client) (*cli.OpsStatus, error) {
+func fetchReport(ctx context.Context, c *kms.Client) (*protocol.OpsStatus, error) {
 	report, err := c.DescribeStatus(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return &cli.OpsStatus{Status: report.Status, Members: report.Members}, nil
+	return &protocol.OpsStatus{Status: report.Status, Members: report.Members}, nil
 }

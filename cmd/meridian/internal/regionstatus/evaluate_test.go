@@ -4,13 +4,12 @@ import (
 	"testing"
 
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 )
 
 func TestWritesAreNotOKOnACorruptLeader(t *testing.T) {
 	leader := serving("a", "leader", 10)
 	leader.Status.Disk.Corruption = "a record has a wrong checksum"
-	status := statusFromOps(&cli.OpsStatus{Status: leader.Status, Members: []protocol.MemberStatus{leader}})
+	status := statusFromOps(&protocol.OpsStatus{Status: leader.Status, Members: []protocol.MemberStatus{leader}})
 	if got, want := status.ServiceSummary()[1], "writes REJECTED if they need corrupt data"; got != want {
 		t.Errorf("the summary says %q; want %q", got, want)
 	}

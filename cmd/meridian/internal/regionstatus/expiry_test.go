@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 )
 
 // statusWithExpiry returns the status of a region in which something expires at the given time. The callback writes
@@ -19,7 +18,7 @@ func statusWithExpiry(set func(*protocol.NodeStatus, time.Time), end time.Time) 
 		m.Status.Expiring = new(protocol.ExpiryStatus)
 		set(m.Status, end)
 	}
-	return statusFromOps(&cli.OpsStatus{Ready: true, Status: all[0].Status, Members: all})
+	return statusFromOps(&protocol.OpsStatus{Ready: true, Status: all[0].Status, Members: all})
 }
 
 // The region's status warns about a certificate, key material or access key from 30 days before it expires, and also

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 )
 
 // Several nodes have trouble with the signing keys of OIDC issuers. The status must show one warning for each issuer.
@@ -24,7 +23,7 @@ func TestFailingIssuerIsReportedOnceAndLeavesTheRegionHealthy(t *testing.T) {
 		{ID: "1", Name: "ci", Error: "key 1 is malformed", OnlySkipsKeys: true},
 		{ID: "3", Name: "dev", Error: "key 2 is malformed", OnlySkipsKeys: true},
 	}
-	view := statusFromOps(&cli.OpsStatus{Ready: true, Status: all[0].Status, Members: all})
+	view := statusFromOps(&protocol.OpsStatus{Ready: true, Status: all[0].Status, Members: all})
 	want := []string{
 		"a, b cannot update the keys of issuer ci since 2026-01-02 03:04:05 UTC: status 404.",
 		"b cannot update the keys of issuer prod: it has no key.",

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 )
 
 // A problem with the keyring causes a warning, but the region's state must stay ok. Each case has the keyring status
@@ -47,7 +46,7 @@ func TestKeyringProblemsLeaveTheRegionHealthy(t *testing.T) {
 			m.Status.Keyring = new(keyring)
 		}
 		all[1].Status.Keyring = &c.leader
-		view := statusFromOps(&cli.OpsStatus{Ready: true, Status: all[0].Status, Members: all})
+		view := statusFromOps(&protocol.OpsStatus{Ready: true, Status: all[0].Status, Members: all})
 		got := problemLines(view)
 		if view.State != StateOK || !strings.Contains(got, c.problem) || (got == "") != (c.problem == "") {
 			t.Errorf("%s: state %s with the problems %q, want %q", name, view.State, got, c.problem)

@@ -27,8 +27,8 @@ const (
 
 // fetchOpsStatuses queries all ops listeners concurrently. It returns the statuses that it got, and one message for
 // each listener that failed or reported no node status.
-func fetchOpsStatuses(ctx context.Context, urls []string) (statuses []*cli.OpsStatus, failed []string) {
-	all := make([]*cli.OpsStatus, len(urls))
+func fetchOpsStatuses(ctx context.Context, urls []string) (statuses []*protocol.OpsStatus, failed []string) {
+	all := make([]*protocol.OpsStatus, len(urls))
 	errs := make([]error, len(urls))
 	var wg sync.WaitGroup
 	for i, url := range urls {
@@ -54,7 +54,7 @@ func fetchOpsStatuses(ctx context.Context, urls []string) (statuses []*cli.OpsSt
 
 // fetchPeerStatuses queries the other members on their cluster ports, using the certificate of this host's node, which
 // is down. It returns one status for each member that responded, and one message for each that did not.
-func fetchPeerStatuses(ctx context.Context, cfg *config.Config) (statuses []*cli.OpsStatus, failed []string) {
+func fetchPeerStatuses(ctx context.Context, cfg *config.Config) (statuses []*protocol.OpsStatus, failed []string) {
 	members, err := node.QueryMemberStatuses(ctx, nodeconfig.From(cfg))
 	if err != nil {
 		return nil, []string{"cannot query the other members from this host: " + err.Error()}
@@ -62,7 +62,7 @@ func fetchPeerStatuses(ctx context.Context, cfg *config.Config) (statuses []*cli
 	for _, m := range members {
 		switch {
 		case m.Status != nil:
-			statuses = append(statuses, &cli.OpsStatus{Status: m.Status, Members: members})
+			statuses = append(statuses, &protocol.OpsStatus{Status: m.Status, Members: members})
 		case m.ID != cfg.Node.ID:
 			failed = append(failed, m.ID+" is not responding ("+rootCause(m.Error)+")")
 		}
@@ -71,7 +71,7 @@ func fetchPeerStatuses(ctx context.Context, cfg *config.Config) (statuses []*cli
 }
 
 // fetchOpsStatus gets /status from a node's ops listener. A url without a scheme means HTTP.
-func fetchOpsStatus(ctx context.Context, url string) (*cli.OpsStatus, error) {
+func fetchOpsStatus(ctx context.Context, url string) (*protocol.OpsStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, opsTimeout)
 	defer cancel()
 	if !strings.Contains(url, "://") {
@@ -94,7 +94,7 @@ func fetchOpsStatus(ctx context.Context, url string) (*cli.OpsStatus, error) {
 			url, resp.StatusCode, opsPort,
 		)
 	}
-	var status cli.OpsStatus
+	var status protocol.OpsStatus
 	return &status, json.NewDecoder(io.LimitReader(resp.Body, maxOpsResponseBytes)).Decode(&status)
 }
 
@@ -109,7 +109,7 @@ type member struct {
 // mergeMembers merges the statuses of one or more nodes into one member list. The list comes from base, the node that
 // reached the most members, so that a partitioned node is used only as a last resort. A node's report on itself
 // overrides what others report about it. nonMembers are the nodes that responded but are not in base's region or list.
-func mergeMembers(statuses []*cli.OpsStatus) (base *cli.OpsStatus, members []*member, nonMembers []*cli.OpsStatus) {
+func mergeMembers(statuses []*protocol.OpsStatus) (base *protocol.OpsStatus, members []*member, nonMembers []*protocol.OpsStatus) {
 	maxReached := -1
 	for _, a := range statuses {
 		if n := countReached(a); n > maxReached {
@@ -143,7 +143,7 @@ func mergeMembers(statuses []*cli.OpsStatus) (base *cli.OpsStatus, members []*me
 }
 
 // countReached returns the number of members whose status the reporting node obtained.
-func countReached(o *cli.OpsStatus) int {
+func countReached(o *protocol.OpsStatus) int {
 	n := 0
 	for _, m := range o.Members {
 		if m.Status != nil {
@@ -154,7 +154,7 @@ func countReached(o *cli.OpsStatus) int {
 }
 
 // statusFromOps evaluates a region's status from the reports of one or more of its nodes.
-func statusFromOps(statuses ...*cli.OpsStatus) Status {
+func statusFromOps(statuses ...*protocol.OpsStatus) Status {
 	base, members, nonMembers := mergeMembers(statuses)
 	baseNode := base.Status
 	view := Status{

@@ -10,13 +10,12 @@ import (
 	"testing"
 
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // opsListener starts a fake of a node's listener for health and status requests. It serves whatever the given function
 // returns.
-func opsListener(t *testing.T, status func() cli.OpsStatus) string {
+func opsListener(t *testing.T, status func() protocol.OpsStatus) string {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if err := json.NewEncoder(w).Encode(status()); err != nil {
@@ -35,10 +34,10 @@ func TestNodesAreQueriedConcurrently(t *testing.T) {
 	members := []protocol.MemberStatus{serving("a", "leader", 10), serving("b", "follower", 10), serving("c", "follower", 10)}
 	var region Target
 	for _, m := range members {
-		region.OpsURLs = append(region.OpsURLs, opsListener(t, func() cli.OpsStatus {
+		region.OpsURLs = append(region.OpsURLs, opsListener(t, func() protocol.OpsStatus {
 			asked.Done()
 			asked.Wait()
-			return cli.OpsStatus{Ready: true, Status: m.Status, Members: members}
+			return protocol.OpsStatus{Ready: true, Status: m.Status, Members: members}
 		}))
 	}
 	if view := region.Fetch(t.Context()); view.State != StateOK || len(view.Problems) != 0 {
@@ -50,7 +49,7 @@ func TestNodesAreQueriedConcurrently(t *testing.T) {
 // report a healthy region led by node c.
 func TestFetchWaitsForAnElection(t *testing.T) {
 	var asked atomic.Int32
-	url := opsListener(t, func() cli.OpsStatus {
+	url := opsListener(t, func() protocol.OpsStatus {
 		a, b, c := serving("a", "follower", 10), serving("b", "follower", 10), serving("c", "candidate", 10)
 		switch asked.Add(1) {
 		case 1:
@@ -59,7 +58,7 @@ func TestFetchWaitsForAnElection(t *testing.T) {
 		default:
 			c = serving("c", "leader", 10)
 		}
-		return cli.OpsStatus{Ready: true, Status: a.Status, Members: []protocol.MemberStatus{a, b, c}}
+		return protocol.OpsStatus{Ready: true, Status: a.Status, Members: []protocol.MemberStatus{a, b, c}}
 	})
 	view := Target{OpsURLs: []string{url}}.Fetch(t.Context())
 	if view.State != StateOK || view.Leader != "c" || asked.Load() != 3 {
@@ -78,8 +77,8 @@ func TestUnreachableAddressIsReportedUnlessAMemberIsDown(t *testing.T) {
 		third        protocol.MemberStatus
 		wantReported bool
 	}{{"all members respond", c, true}, {"one is down", down("c", "connection refused"), false}} {
-		url := opsListener(t, func() cli.OpsStatus {
-			return cli.OpsStatus{Ready: true, Status: a.Status, Members: []protocol.MemberStatus{a, b, tc.third}}
+		url := opsListener(t, func() protocol.OpsStatus {
+			return protocol.OpsStatus{Ready: true, Status: a.Status, Members: []protocol.MemberStatus{a, b, tc.third}}
 		})
 		view := Target{OpsURLs: []string{gone.URL, url}}.Fetch(t.Context())
 		if reported := strings.Contains(problemLines(view), gone.URL); reported != tc.wantReported {
@@ -98,7 +97,7 @@ func TestStatusOfMixedBuilds(t *testing.T) {
 		upgraded.FeatureLevel = 10
 	}
 	screen := func() string {
-		view := statusFromOps(&cli.OpsStatus{Ready: true, Status: a.Status, Members: []protocol.MemberStatus{a, b, c}})
+		view := statusFromOps(&protocol.OpsStatus{Ready: true, Status: a.Status, Members: []protocol.MemberStatus{a, b, c}})
 		var out strings.Builder
 		view.Write(&out, &cliout.Printer{Out: &out})
 		return out.String()

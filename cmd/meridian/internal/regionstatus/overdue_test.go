@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 )
 
 // The leader reports the number of keys whose rotation, expiry or deletion is overdue. Status warns with that number.
@@ -20,7 +19,7 @@ func TestOverdueKeysAreReportedAndLeaveTheRegionHealthy(t *testing.T) {
 	} {
 		all := []protocol.MemberStatus{serving("a", "leader", 10), serving("b", "follower", 10), serving("c", "follower", 10)}
 		all[0].Status.Leading = &protocol.LeaderStatus{Commits: true, CommitDelay: new(time.Duration), OverdueKeys: count}
-		view := statusFromOps(&cli.OpsStatus{Ready: true, Status: all[0].Status, Members: all})
+		view := statusFromOps(&protocol.OpsStatus{Ready: true, Status: all[0].Status, Members: all})
 		if view.State != StateOK || len(view.Problems) != min(count, 1) || !strings.Contains(view.WorstProblem(), want) {
 			t.Errorf("%d keys: got the state %s and the problems %q, want %s and %q", count, view.State, view.Problems, StateOK, want)
 		}

@@ -29,7 +29,7 @@ func TestMovedMemberIsReportedOnce(t *testing.T) {
 		b := serving("b", "follower", 10)
 		a.Status.Strays = []protocol.DuplicateNode{moved}
 		b.Status.Strays = a.Status.Strays
-		view := statusFromOps(&cli.OpsStatus{Status: a.Status, Members: []protocol.MemberStatus{a, b, c}})
+		view := statusFromOps(&protocol.OpsStatus{Status: a.Status, Members: []protocol.MemberStatus{a, b, c}})
 		if len(view.Problems) != 1 || !strings.HasSuffix(view.Problems[0].Text, want) {
 			t.Errorf("got problems %q, want only %q", view.Problems, want)
 		}
@@ -73,7 +73,7 @@ func TestProblemsNameTheirRunbooks(t *testing.T) {
 		runbookWritesStalled: {follower, steppedDown},
 		runbookRebuilding:    {follower, rebuilding("c")},
 	} {
-		view := statusFromOps(&cli.OpsStatus{Status: leader.Status, Members: append(others, leader)})
+		view := statusFromOps(&protocol.OpsStatus{Status: leader.Status, Members: append(others, leader)})
 		if len(view.Problems) == 0 || view.Problems[0].Runbook != want {
 			t.Errorf("got the problems %q, want the runbook %s first", view.Problems, want)
 		}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 )
 
 // linkedMembers returns the members of a healthy region that has a replication link to the region "sh". The first
@@ -21,7 +20,7 @@ func linkedMembers(role string) []protocol.MemberStatus {
 
 // statusFromFollower returns the region's status as evaluated from the report of the second member.
 func statusFromFollower(all []protocol.MemberStatus) Status {
-	return statusFromOps(&cli.OpsStatus{Ready: true, Status: all[1].Status, Members: all})
+	return statusFromOps(&protocol.OpsStatus{Ready: true, Status: all[1].Status, Members: all})
 }
 
 // The leader reports problems with replicating keys to region sh, or a new key version that sh has not received. An

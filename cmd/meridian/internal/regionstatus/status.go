@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/store"
 )
@@ -38,11 +37,11 @@ type Status struct {
 	FeatureLevel uint32 `json:"feature_level,omitempty"` // the region's current level
 	NewestLevel  uint32 `json:"newest_level,omitempty"`  // the highest level that any node's build supports
 
-	Backups  *Backups          `json:"backups,omitempty"`         // nil if none are scheduled, or if unknown
-	Root     *cli.RootKeyUsage `json:"root_access_key,omitempty"` // nil if unknown
-	Nodes    []Node            `json:"nodes"`
-	Peers    []string          `json:"peer_regions,omitempty"`
-	Problems []Problem         `json:"problems"` // each with advice; the worst first
+	Backups  *Backups               `json:"backups,omitempty"`         // nil if none are scheduled, or if unknown
+	Root     *protocol.RootKeyUsage `json:"root_access_key,omitempty"` // nil if unknown
+	Nodes    []Node                 `json:"nodes"`
+	Peers    []string               `json:"peer_regions,omitempty"`
+	Problems []Problem              `json:"problems"` // each with advice; the worst first
 
 	Pair        *Pair        `json:"pair,omitempty"`        // nil if the region is not paired, or if unknown
 	Replication *Replication `json:"replication,omitempty"` // nil without links and replicated keys, or if unknown
@@ -268,7 +267,7 @@ func (r *Status) unknownText() string {
 }
 
 // rootUseText says when root's access key was last used, and names the nodes that could not be asked.
-func rootUseText(use *cli.RootKeyUsage) string {
+func rootUseText(use *protocol.RootKeyUsage) string {
 	text := "last used " + cliout.FormatTime(use.LastUsed)
 	if use.LastUsed.IsZero() {
 		text = "not used since " + cliout.FormatTime(use.KnownSince)

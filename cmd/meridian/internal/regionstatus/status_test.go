@@ -268,7 +268,7 @@ func TestRegionStateReflectsTheServiceThatCallersGet(t *testing.T) {
 			"refused", "none", "refused", FailureTolerance{0, 0}, "no quorum",
 		},
 	} {
-		view := statusFromOps(&cli.OpsStatus{Status: tc.members[0].Status, Members: tc.members})
+		view := statusFromOps(&protocol.OpsStatus{Status: tc.members[0].Status, Members: tc.members})
 		first := ""
 		if len(view.Problems) > 0 {
 			first = view.Problems[0].Text
@@ -327,7 +327,7 @@ func TestCheckNamesTheCauseOfADelay(t *testing.T) {
 		{healthy, withLeaderError(following(notServing("c", protocol.NotReadyNoLease))), StateDegraded, "no contact"},
 	} {
 		members := []protocol.MemberStatus{c.leader, serving("b", "follower", 10), c.third}
-		view := statusFromOps(&cli.OpsStatus{Status: c.leader.Status, Members: members})
+		view := statusFromOps(&protocol.OpsStatus{Status: c.leader.Status, Members: members})
 		if line := view.CheckSummary(false); view.State != c.state || !strings.Contains(line, c.text) || view.electing {
 			t.Errorf("got %q, want state %s and %q, without waiting for an election", line, c.state, c.text)
 		}
@@ -336,7 +336,7 @@ func TestCheckNamesTheCauseOfADelay(t *testing.T) {
 
 func TestStatusShowsWhoLeadsAndWhoLags(t *testing.T) {
 	a, b := serving("a", "leader", 10), serving("b", "follower", 8)
-	view := statusFromOps(&cli.OpsStatus{Status: b.Status, Members: []protocol.MemberStatus{a, b}})
+	view := statusFromOps(&protocol.OpsStatus{Status: b.Status, Members: []protocol.MemberStatus{a, b}})
 	if view.Leader != "a" || view.Nodes[0].Role != "leader" {
 		t.Errorf("the leader is %q and a has the role %q, want a to lead", view.Leader, view.Nodes[0].Role)
 	}
@@ -346,7 +346,7 @@ func TestStatusShowsWhoLeadsAndWhoLags(t *testing.T) {
 	// A deposed leader may still claim to lead, but in an older term.
 	past := serving("b", "leader", 8)
 	past.Status.Term = 2
-	if view := statusFromOps(&cli.OpsStatus{Status: past.Status, Members: []protocol.MemberStatus{past, a}}); view.Leader != "a" {
+	if view := statusFromOps(&protocol.OpsStatus{Status: past.Status, Members: []protocol.MemberStatus{past, a}}); view.Leader != "a" {
 		t.Errorf("%s leads, want a", view.Leader)
 	}
 }
@@ -357,7 +357,7 @@ func TestRegionWithoutQuorumShowsItsLeaseAndHoldTimes(t *testing.T) {
 	a := serving("a", "candidate", 10)
 	a.Status.Lease = 4 * time.Second
 	a.Status.Hold = 3 * time.Second
-	view := statusFromOps(&cli.OpsStatus{Status: a.Status, Members: []protocol.MemberStatus{a, down("b", "x")}})
+	view := statusFromOps(&protocol.OpsStatus{Status: a.Status, Members: []protocol.MemberStatus{a, down("b", "x")}})
 	if want := cli.NoQuorumText(4*time.Second, 3*time.Second); !strings.Contains(view.Problems[0].Text, want) {
 		t.Errorf("says %q, want %q", view.Problems[0].Text, want)
 	}
@@ -369,8 +369,8 @@ func TestReportsOfSeveralNodesAreCombined(t *testing.T) {
 	a, b, c := serving("a", "leader", 10), serving("b", "follower", 10), serving("c", "follower", 10)
 	type members = []protocol.MemberStatus
 	cutOff := notServing("c", protocol.NotReadyNoLease)
-	fromC := &cli.OpsStatus{Status: cutOff.Status, NotReady: "no lease", Members: members{down("a", "x"), down("b", "x"), cutOff}}
-	fromA := &cli.OpsStatus{Status: a.Status, Ready: true, Members: members{a, b, down("c", "x")}}
+	fromC := &protocol.OpsStatus{Status: cutOff.Status, NotReady: "no lease", Members: members{down("a", "x"), down("b", "x"), cutOff}}
+	fromA := &protocol.OpsStatus{Status: a.Status, Ready: true, Members: members{a, b, down("c", "x")}}
 
 	t.Run("only a node that is cut off", func(t *testing.T) {
 		if view := statusFromOps(fromC); view.State != StateUnavailable {
@@ -389,7 +389,7 @@ func TestReportsOfSeveralNodesAreCombined(t *testing.T) {
 	t.Run("a node of the first release that is not ready", func(t *testing.T) {
 		old := firstRelease(serving("b", "follower", 10))
 		old.Status.Sealed = false
-		view := statusFromOps(&cli.OpsStatus{
+		view := statusFromOps(&protocol.OpsStatus{
 			Status: old.Status, NotReady: "cluster: no leader could be reached in time", Members: members{a, old, c},
 		})
 		const want = "b is not ready: cluster: no leader"
@@ -400,7 +400,7 @@ func TestReportsOfSeveralNodesAreCombined(t *testing.T) {
 	t.Run("a node of another region", func(t *testing.T) {
 		other := serving("z", "leader", 10)
 		other.Status.Region = "elsewhere"
-		view := statusFromOps(fromA, &cli.OpsStatus{Status: other.Status, Ready: true, Members: members{other}})
+		view := statusFromOps(fromA, &protocol.OpsStatus{Status: other.Status, Ready: true, Members: members{other}})
 		const want = "z of region elsewhere is not a member of region r"
 		if len(view.Nodes) != 3 || !strings.Contains(problemLines(view), want) {
 			t.Errorf("got %+v, want 3 nodes and the problem %q", view, want)
@@ -410,7 +410,7 @@ func TestReportsOfSeveralNodesAreCombined(t *testing.T) {
 
 func TestStatusExplainsWhyARegionIsStillBootstrapping(t *testing.T) {
 	m := formingMember("a", "forming: waits for b (connection refused)")
-	view := statusFromOps(&cli.OpsStatus{Status: m.Status})
+	view := statusFromOps(&protocol.OpsStatus{Status: m.Status})
 	if view.State != StateUnavailable || view.Nodes[0].Role != "forming" {
 		t.Errorf("got the state %s and the role %s, want %s and forming", view.State, view.Nodes[0].Role, StateUnavailable)
 	}
@@ -455,7 +455,7 @@ func problemLines(view Status) string {
 // A node records a use by its own clock, so the time can still be in the future after that clock's repair.
 func TestRootUseInTheFutureIsExplained(t *testing.T) {
 	for offset, want := range map[time.Duration]bool{8 * time.Hour: true, -time.Hour: false} {
-		text := rootUseText(&cli.RootKeyUsage{LastUsed: time.Now().Add(offset)})
+		text := rootUseText(&protocol.RootKeyUsage{LastUsed: time.Now().Add(offset)})
 		if got := strings.Contains(text, "clock that was ahead"); got != want {
 			t.Errorf("a use %v from now is shown as %q; want the remark on the clock: %v", offset, text, want)
 		}

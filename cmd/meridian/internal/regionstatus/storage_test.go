@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 )
 
 // Each case applies one fault, or none, to each of three nodes. It gives the region's expected state, whether writes
@@ -62,7 +61,7 @@ func TestStatusNamesTheCauseOfAStorageFault(t *testing.T) {
 		for i, apply := range test.faults {
 			apply(members[i].Status)
 		}
-		got := statusFromOps(&cli.OpsStatus{Status: members[0].Status, Members: members})
+		got := statusFromOps(&protocol.OpsStatus{Status: members[0].Status, Members: members})
 		isRight := got.State == test.state && got.Writes == test.writes && got.FailureTolerance.Writes == 0
 		if !isRight || !strings.Contains(got.WorstProblem(), test.cause) {
 			t.Errorf("got %q; want the state %s, writes %s, no tolerance, and the cause %q",
@@ -88,7 +87,7 @@ func TestSlowWritesAreNotCalledRejected(t *testing.T) {
 	} {
 		a := serving("a", "leader", 10)
 		a.Status.Leading = &protocol.LeaderStatus{Commits: true, CommitDelay: &test.commit, SyncTime: test.sync}
-		got := statusFromOps(&cli.OpsStatus{Status: a.Status, Members: []protocol.MemberStatus{a}})
+		got := statusFromOps(&protocol.OpsStatus{Status: a.Status, Members: []protocol.MemberStatus{a}})
 		if got.Writes != test.writes || !strings.Contains(got.WorstProblem(), "has waited for") {
 			t.Errorf("syncs of %v, commits of %v: got %q; want writes %s, and a warning",
 				test.sync, test.commit, got.CheckSummary(false), test.writes)

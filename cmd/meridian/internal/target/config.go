@@ -11,13 +11,14 @@ import (
 
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/signin"
 )
 
 // clientVariables lists the environment variables that start with MERIDIAN_ but are not server settings.
 var clientVariables = []string{
-	"MERIDIAN_ENDPOINT", "MERIDIAN_CA_FILE", caVariable, DirVariable, DevFileVariable, ParentPipe,
+	"MERIDIAN_ENDPOINT", "MERIDIAN_CA_FILE", caVariable, DirVariable, DevFileVariable, process.ParentPipe,
 	protocol.EnvPair, protocol.EnvPartnerEndpoint, signin.DirVariable, RegionVariable, LoginVariable,
 }
 

@@ -88,10 +88,6 @@ func (r Resolver) checkAccessKeyKnown(ctx context.Context, t *Target) error {
 	return nil
 }
 
-// ParentPipe is the environment variable that names, as FD:INODE, the inherited pipe whose EOF tells a server that its
-// parent has exited. A server that is restarted by hand does not have that pipe and ignores the variable.
-const ParentPipe = "MERIDIAN_PARENT_PIPE"
-
 // TrustFile returns the path of the bundle that holds both the region's CA and the system's CAs, for programs that
 // accept only one CA file. It is in the same directory as caFile.
 func TrustFile(caFile string) string { return filepath.Join(filepath.Dir(caFile), "trust.pem") }

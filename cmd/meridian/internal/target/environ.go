@@ -10,6 +10,7 @@ import (
 
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/kms"
 )
 
@@ -143,7 +144,7 @@ func (t *Target) readCAVariable() (err error) {
 		return nil
 	}
 	t.caText, err = base64.StdEncoding.DecodeString(text)
-	if err != nil || len(PEMCertificates(t.caText)) == 0 {
+	if err != nil || len(config.PEMCertificates(t.caText)) == 0 {
 		return clierr.UsageError(
 			"%s: expected a Base64-encoded PEM certificate; to use a file, set MERIDIAN_CA_FILE", caVariable)
 	}

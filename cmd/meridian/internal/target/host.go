@@ -3,7 +3,6 @@ package target
 import (
 	"bytes"
 	"cmp"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -61,7 +60,7 @@ func listenerCA(api config.APIListener) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	found := PEMCertificates(text)
+	found := config.PEMCertificates(text)
 	switch {
 	case len(found) == 0:
 		return nil, fmt.Errorf("%s contains no PEM certificate", path)
@@ -69,29 +68,6 @@ func listenerCA(api config.APIListener) ([]byte, error) {
 		return found[0], nil
 	}
 	return text, nil
-}
-
-// PEMCertificates returns each certificate in text as PEM. It skips other blocks, such as a private key.
-func PEMCertificates(text []byte) (all [][]byte) {
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type == "CERTIFICATE" {
-			all = append(all, pem.EncodeToMemory(block))
-		}
-	}
-	return all
-}
-
-// ReadCertificates returns the certificates in a PEM file, without any private key that it also has.
-func ReadCertificates(path string) (string, error) {
-	text, err := textfile.ReadFile(path, bounded.MaxConfigBytes)
-	if err != nil {
-		return "", err
-	}
-	found := PEMCertificates(text)
-	if len(found) == 0 {
-		return "", fmt.Errorf("%s contains no PEM certificate", path)
-	}
-	return string(bytes.Join(found, nil)), nil
 }
 
 // hostError explains a failure to read the files of this host's node.

@@ -7,6 +7,7 @@ import (
 
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/config"
 )
 
 // PartnerRegion describes the region that another one is paired with. It takes the other region's access key.
@@ -25,7 +26,7 @@ func (p *PartnerRegion) validate(region string) error {
 		return errors.New("partner: id must name another region")
 	case len(p.Endpoints) == 0:
 		return errors.New("partner: endpoints are missing")
-	case p.CA != "" && len(PEMCertificates([]byte(p.CA))) == 0:
+	case p.CA != "" && len(config.PEMCertificates([]byte(p.CA))) == 0:
 		return errors.New("partner: ca contains no PEM certificate")
 	}
 	return nil
@@ -34,7 +35,7 @@ func (p *PartnerRegion) validate(region string) error {
 // JoinCAs returns the PEM certificates of two regions, each once.
 func JoinCAs(own, partner string) string {
 	joined := []byte(own)
-	for _, certificate := range PEMCertificates([]byte(partner)) {
+	for _, certificate := range config.PEMCertificates([]byte(partner)) {
 		if bytes.Contains(joined, certificate) {
 			continue
 		}

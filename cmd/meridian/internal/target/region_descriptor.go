@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 )
@@ -31,7 +32,7 @@ func (t Target) TrustedCAs() (string, error) {
 	if err := t.readCA(); err != nil {
 		return "", err
 	}
-	found := PEMCertificates(t.CA)
+	found := config.PEMCertificates(t.CA)
 	if len(found) == 0 && (t.CAFile != "" || len(t.CA) > 0) {
 		return "", clierr.UsageError("the CA contains no PEM certificate")
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/store"
 )
@@ -88,9 +88,9 @@ func (r *releasedRegions) featureLevel(n *devregion.Node) uint32 {
 	return r.statusPage(n).Status.FeatureLevel
 }
 
-func (r *releasedRegions) statusPage(n *devregion.Node) cli.OpsStatus {
+func (r *releasedRegions) statusPage(n *devregion.Node) protocol.OpsStatus {
 	r.T.Helper()
-	var page cli.OpsStatus
+	var page protocol.OpsStatus
 	_, body := r.Get(n, "/status")
 	if err := json.Unmarshal([]byte(body), &page); err != nil {
 		r.T.Fatal(err)

@@ -16,7 +16,6 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/protocol"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
@@ -92,7 +91,7 @@ func startPairOfLastRelease(t *testing.T) (*harness.Regions, *operator) {
 	startBuild(r, *olderBinary, nodes...)
 	r.WaitReady(nodes...)
 	for _, n := range nodes {
-		var page cli.OpsStatus
+		var page protocol.OpsStatus
 		_, body := r.Get(n, "/status")
 		if err := json.Unmarshal([]byte(body), &page); err != nil {
 			t.Fatal(err)

@@ -195,7 +195,7 @@ func (r *recoverer) stopNode(ctx context.Context) error {
 }
 
 // isSealedOnlyVoter reports whether a running node leads its region alone, but cannot open the keyring.
-func isSealedOnlyVoter(s *cli.OpsStatus) bool {
+func isSealedOnlyVoter(s *protocol.OpsStatus) bool {
 	isOtherVoter := func(m protocol.MemberStatus) bool { return m.Voter && m.ID != s.Status.NodeID }
 	return s.Status.Sealed && !slices.ContainsFunc(s.Members, isOtherVoter)
 }

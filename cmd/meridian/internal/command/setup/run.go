@@ -214,7 +214,7 @@ func isBlocked(s *protocol.NodeStatus) bool {
 
 // fetchStatus gets /status from the node's ops listener, never through a proxy. It fails unless the response is from
 // this host's node, so the result's Status is never nil.
-func (h *host) fetchStatus(ctx context.Context) (*cli.OpsStatus, error) {
+func (h *host) fetchStatus(ctx context.Context) (*protocol.OpsStatus, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, h.node.OpsURL()+"/status", nil)
 	if err != nil {
 		return nil, err
@@ -225,7 +225,7 @@ func (h *host) fetchStatus(ctx context.Context) (*cli.OpsStatus, error) {
 		return nil, err
 	}
 	defer response.Body.Close()
-	status := new(cli.OpsStatus)
+	status := new(protocol.OpsStatus)
 	err = json.NewDecoder(response.Body).Decode(status)
 	if err != nil || status.Status == nil || status.Status.NodeID != h.node.Node.ID {
 		return nil, fmt.Errorf("another process is responding at %s; stop it", h.node.OpsURL())

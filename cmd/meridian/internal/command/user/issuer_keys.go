@@ -8,8 +8,8 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/kms"
-	"meridian/cmd/meridian/internal/target"
 	"meridian/store/bounded"
 	"meridian/store/textfile"
 )
@@ -51,7 +51,7 @@ func (f *keySourceFlags) read(stdin io.Reader) (source kms.KeySource, err error)
 	}
 	source = kms.KeySource{KeysURL: f.url, Discover: f.discover}
 	if f.caFile != "" {
-		if source.CA, err = target.ReadCertificates(f.caFile); err != nil {
+		if source.CA, err = config.ReadCertificates(f.caFile); err != nil {
 			return source, clierr.UsageError("--jwks-ca: %w", err)
 		}
 	}

@@ -11,9 +11,9 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/signin"
-	"meridian/cmd/meridian/internal/target"
 )
 
 type loginSettingsFlags struct {
@@ -56,7 +56,7 @@ func (f *loginSettingsFlags) run(ctx context.Context, s *cli.Session, name strin
 	f.Device = cmp.Or(f.Device, f.Browser)
 	f.Scopes = union([]string{"openid", "email", "profile"}, f.Scopes)
 	if f.issuerCAFile != "" {
-		if f.IssuerCA, err = target.ReadCertificates(f.issuerCAFile); err != nil {
+		if f.IssuerCA, err = config.ReadCertificates(f.issuerCAFile); err != nil {
 			return clierr.UsageError("--issuer-ca: %w", err)
 		}
 	}

@@ -1,10 +1,6 @@
-package cli
+package protocol
 
-import (
-	"time"
-
-	"meridian/cluster/protocol"
-)
+import "time"
 
 // OpsNotFoundText is the ops listener's response to an unknown path. It helps a client that has the wrong port.
 const OpsNotFoundText = "This is the health listener of a Meridian node (listen.ops): " +
@@ -16,10 +12,10 @@ type OpsStatus struct {
 	Ready    bool   `json:"ready"`
 	NotReady string `json:"not_ready,omitempty"` // the reason, if Ready is false
 	// Status is the node's own status. While the node is starting, it only identifies the node and its phase.
-	Status  *protocol.NodeStatus    `json:"status,omitempty"`
-	Members []protocol.MemberStatus `json:"members"`         // each member's own status
-	Error   string                  `json:"error,omitempty"` // why members are missing
-	Root    *RootKeyUsage           `json:"root_access_key,omitempty"`
+	Status  *NodeStatus    `json:"status,omitempty"`
+	Members []MemberStatus `json:"members"`         // each member's own status
+	Error   string         `json:"error,omitempty"` // why members are missing
+	Root    *RootKeyUsage  `json:"root_access_key,omitempty"`
 }
 
 // RootKeyUsage says when the root user's access key was last used, as far as the region's members remember.
@@ -27,19 +23,4 @@ type RootKeyUsage struct {
 	LastUsed         time.Time `json:"last_used,omitzero"`
 	KnownSince       time.Time `json:"known_since,omitzero"`   // earlier uses may be forgotten
 	UnreachableNodes []string  `json:"silent_nodes,omitempty"` // these nodes may know of a later use
-}
-
-// NoQuorumText describes how a region behaves without a quorum. lease and hold come from a node's status, and are zero
-// if they are not known.
-func NoQuorumText(lease, hold time.Duration) string {
-	reads := ""
-	writes := "held"
-	if lease > 0 {
-		reads = ", " + lease.String() + " at most,"
-	}
-	if hold > 0 {
-		writes += " up to " + hold.String()
-	}
-	return "nodes serve reads until their leases expire" + reads + " and then reject them; " +
-		"writes are " + writes + " (raft.hold) and then rejected"
 }
