@@ -62,7 +62,7 @@ func (r SecretRef) ReadJoinSecret() (joinsecret.Secret, error) {
 		return joinsecret.Secret{}, err
 	}
 	defer content.Wipe()
-	name, isFile := strings.CutPrefix(string(r), "file://")
+	name, isFile := r.File()
 	text, isText := textfile.ASCII(content)
 	clear(text)
 	// Read drops trailing line breaks. In a binary file they are random bytes, and count towards the length.

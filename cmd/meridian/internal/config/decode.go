@@ -272,7 +272,7 @@ func (r *layer) parseScalar(f *field, text string) (any, error) {
 		return ParseSize(text)
 	case kindSecret:
 		ref, err := parseSecretRef(text)
-		return ref.resolve(r.dir), err
+		return ref.Resolve(r.dir), err
 	}
 	if f.isPath && text != "" && !filepath.IsAbs(text) {
 		return filepath.Join(r.dir, text), CheckPath(text)

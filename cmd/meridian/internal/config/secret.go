@@ -20,24 +20,31 @@ type SecretRef string
 // maxSecretBytes is the size limit of a secret file.
 const maxSecretBytes = 64 << 10
 
+// Variable returns NAME, and whether r is env://NAME.
+func (r SecretRef) Variable() (string, bool) { return strings.CutPrefix(string(r), "env://") }
+
+// File returns PATH, and whether r is file://PATH. Each reader decides which permissions the file may have.
+func (r SecretRef) File() (string, bool) { return strings.CutPrefix(string(r), "file://") }
+
 // parseSecretRef accepts file://PATH, env://NAME, or the empty string for no secret. It does not read the secret.
 func parseSecretRef(text string) (SecretRef, error) {
 	if text == "" {
 		return "", nil // none
 	}
-	if path, ok := strings.CutPrefix(text, "file://"); ok && path != "" {
-		return SecretRef(text), nil
+	ref := SecretRef(text)
+	if path, ok := ref.File(); ok && path != "" {
+		return ref, nil
 	}
-	if name, ok := strings.CutPrefix(text, "env://"); ok && name != "" {
-		return SecretRef(text), nil
+	if name, ok := ref.Variable(); ok && name != "" {
+		return ref, nil
 	}
 	// The error must not quote the text, which may be the secret itself.
 	return "", errors.New("secrets cannot be written in the configuration; refer to the secret with file://PATH or env://NAME")
 }
 
-// resolve makes a relative file reference absolute, based on dir.
-func (r SecretRef) resolve(dir string) SecretRef {
-	if path, ok := strings.CutPrefix(string(r), "file://"); ok && !filepath.IsAbs(path) {
+// Resolve makes a relative file reference absolute, based on dir.
+func (r SecretRef) Resolve(dir string) SecretRef {
+	if path, ok := r.File(); ok && !filepath.IsAbs(path) {
 		return SecretRef("file://" + filepath.Join(dir, path))
 	}
 	return r
@@ -46,7 +53,7 @@ func (r SecretRef) resolve(dir string) SecretRef {
 // Read returns the secret, trimmed of the whitespace around a file's content or of a variable's trailing line break. An
 // empty reference, an empty secret and a file that other users can access are errors. lookup is normally os.LookupEnv.
 func (r SecretRef) Read(lookup func(string) (string, bool)) (crypto.Secret, error) {
-	if name, ok := strings.CutPrefix(string(r), "env://"); ok {
+	if name, ok := r.Variable(); ok {
 		value, _ := lookup(name)
 		value = strings.TrimRight(value, "\r\n")
 		if value == "" {
@@ -54,7 +61,7 @@ func (r SecretRef) Read(lookup func(string) (string, bool)) (crypto.Secret, erro
 		}
 		return crypto.Secret(value), nil
 	}
-	path, ok := strings.CutPrefix(string(r), "file://")
+	path, ok := r.File()
 	if !ok {
 		return nil, errors.New("no secret is configured")
 	}

@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"meridian/cmd/meridian/internal/config"
 	"meridian/store/bounded"
@@ -80,19 +79,17 @@ func (r *ReadyRegion) validateAndResolve(dir string) (err error) {
 
 // resolveSecretRef returns the secret that file://PATH or env://NAME refers to. Any other text is itself the secret.
 func resolveSecretRef(text, dir string) (string, error) {
-	if name, ok := strings.CutPrefix(text, "env://"); ok {
+	ref := config.SecretRef(text).Resolve(dir)
+	if name, ok := ref.Variable(); ok {
 		value := firstEnv(name)
 		if value == "" {
 			return "", fmt.Errorf("access_key_secret: the environment variable %s is not set", name)
 		}
 		return value, nil
 	}
-	path, ok := strings.CutPrefix(text, "file://")
+	path, ok := ref.File()
 	if !ok {
 		return text, nil
-	}
-	if !filepath.IsAbs(path) {
-		path = filepath.Join(dir, path)
 	}
 	file, err := os.Open(path)
 	if err != nil {

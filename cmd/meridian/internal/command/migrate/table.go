@@ -18,6 +18,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
+	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/target"
 )
 
@@ -182,14 +183,14 @@ func (f *tableFlags) open(ctx context.Context, p *cliout.Printer) (*table.Table,
 // databaseURL resolves the value of --db. It rejects a literal URL that has a password or cannot be parsed, because
 // every user of the machine can read a command line.
 func databaseURL(text string) (string, error) {
-	if name, ok := strings.CutPrefix(text, "env://"); ok {
+	if name, ok := config.SecretRef(text).Variable(); ok {
 		value := target.Getenv(name)
 		if value == "" {
 			return "", clierr.UsageError("--db: environment variable %s is not set", name)
 		}
 		return value, nil
 	}
-	if path, ok := strings.CutPrefix(text, "file://"); ok {
+	if path, ok := config.SecretRef(text).File(); ok {
 		file, err := os.Open(path)
 		if err != nil {
 			return "", clierr.UsageError("--db: %w", err)

@@ -222,7 +222,7 @@ func checkPeers(cfg *config.Config) error {
 		}
 		return nil
 	}
-	if path, isFile := strings.CutPrefix(string(cfg.Cluster.JoinSecret), "file://"); isFile {
+	if path, isFile := cfg.Cluster.JoinSecret.File(); isFile {
 		if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 			return clierr.UsageError("--join-secret: %s must be a regular file, because members read it again at each "+
 				"join", path)
