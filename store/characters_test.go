@@ -8,7 +8,7 @@ import (
 
 // Go 1.27 knows Unicode characters that Go 1.26 does not. A command with such characters must get the same result,
 // whichever Go version built the node. Stored records that already contain such characters are tested in package
-// cluster/api.
+// cluster/api/tests.
 func TestNewerCharactersGetTheResultsOfGo126(t *testing.T) {
 	const newer = "王\U0002EBF0\uA7CB" // only Go 1.27's Unicode tables have the last two characters
 	r := regionWithUsers(t)

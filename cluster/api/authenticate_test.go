@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"crypto/hmac"
@@ -15,8 +15,9 @@ import (
 	"time"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/internal/auth"
+	"meridian/cluster/api"
 	"meridian/cluster/api/internal/wire"
+	"meridian/cluster/api/tests/apitest"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/crypto/fuzztest"
@@ -41,17 +42,18 @@ func bareServerParams(changes ...string) params {
 		"AccessKeyId":      faceKey,
 		"SignatureMethod":  "HMAC-SHA1",
 		"SignatureVersion": "1.0",
-		"SignatureNonce":   newNonce(),
+		"SignatureNonce":   apitest.NewNonce(),
 		"Timestamp":        bareServerNow.Format(wire.TimeLayout),
 	}
-	return with(p, changes...)
+	return apitest.With(p, changes...)
 }
 
 // signForBareServer returns a GET request with a V1 signature.
 func signForBareServer(p params, secret string) *http.Request {
 	mac := hmac.New(sha1.New, []byte(secret+"&"))
-	mac.Write([]byte("GET&%2F&" + escape(query(p))))
-	r := httptest.NewRequest(http.MethodGet, "/?"+query(with(p, "Signature", base64.StdEncoding.EncodeToString(mac.Sum(nil)))), nil)
+	mac.Write([]byte("GET&%2F&" + apitest.Escape(apitest.Query(p))))
+	r := httptest.NewRequest(http.MethodGet, "/?"+apitest.Query(apitest.With(p, "Signature",
+		base64.StdEncoding.EncodeToString(mac.Sum(nil)))), nil)
 	r.Host = faceHost
 	return r
 }
@@ -185,7 +187,7 @@ func TestUnauthenticatedRequestDoesNotUseUpItsNonce(t *testing.T) {
 	s := newBareServer(t, bareServerNow, []string{faceHost}, access.RootKey{ID: faceKey, Secret: crypto.Secret(faceSecret)})
 	p := bareServerParams()
 	for _, r := range []*http.Request{
-		signForBareServer(p, "wrong"), signForBareServer(with(p, "Timestamp", "2026-11-24T09:00:00Z"), faceSecret),
+		signForBareServer(p, "wrong"), signForBareServer(apitest.With(p, "Timestamp", "2026-11-24T09:00:00Z"), faceSecret),
 	} {
 		if _, e := serve(t, s, r); e.Code != protocol.CodeSignatureDoesNotMatch && e.Code != protocol.CodeInvalidTimeStampExpired {
 			t.Errorf("got %+v; want SignatureDoesNotMatch or InvalidTimeStampExpired", e)
@@ -243,7 +245,7 @@ func FuzzAuthorization(f *testing.F) {
 			"X-Acs-Version":         {protocol.KMSVersion},
 			"X-Acs-Date":            {bareServerNow.Format(wire.TimeLayout)},
 			"X-Acs-Signature-Nonce": {"n"},
-			"X-Acs-Content-Sha256":  {hexSHA256("")},
+			"X-Acs-Content-Sha256":  {apitest.HexSHA256("")},
 		}
 		w, e := serve(t, s, r)
 		if w.Code >= 500 || !authenticationCodes[e.Code] {
@@ -256,7 +258,7 @@ func FuzzAuthorization(f *testing.F) {
 // is longer than 32 KiB, the error omits it entirely.
 func TestSignatureErrorQuotesTheWholeStringToSignOrNone(t *testing.T) {
 	s := newBareServer(t, bareServerNow, nil, access.RootKey{ID: faceKey, Secret: crypto.Secret(faceSecret)})
-	stringToSign := func(p params) string { return "GET&%2F&" + escape(query(p)) }
+	stringToSign := func(p params) string { return "GET&%2F&" + apitest.Escape(apitest.Query(p)) }
 	for size, whole := range map[int]bool{32 << 10: true, 32<<10 + 1: false} {
 		p := bareServerParams("Filling", "")
 		p["Filling"] = strings.Repeat("x", size-len(stringToSign(p)))
@@ -315,7 +317,7 @@ func TestUnsupportedSignatureMethodIsNamed(t *testing.T) {
 // covers the host name, and the regions' host names differ. This checks "Replay" in docs/design/threat-model.md.
 func TestWhichWritesCanBeReplayedInAnotherRegion(t *testing.T) {
 	for _, test := range []struct {
-		v3, sharedName bool // sharedName: both regions have the same host name
+		v3, sharedName bool // SharedName: both regions have the same host name
 		minSignature   protocol.Signature
 		want           string // the error code of the replay
 	}{
@@ -325,26 +327,25 @@ func TestWhichWritesCanBeReplayedInAnotherRegion(t *testing.T) {
 		{v3: true, sharedName: true, minSignature: protocol.SignatureV3, want: ""},
 		{v3: true, sharedName: false, minSignature: protocol.SignatureV1, want: protocol.CodeSignatureDoesNotMatch},
 	} {
-		here, there := newHarness(t, Limits{}), newHarness(t, Limits{})
-		style := requestStyle{method: http.MethodPost, v3: test.v3}
-		r := here.request(style, "CreateKey", params{"RegionId": "cn-any"})
-		withFirstHost, replay := cloneRequest(t, r), cloneRequest(t, r)
-		if got := here.send(t, here.server, style, r); got.code != "" {
-			t.Fatalf("the response is %s; want success", got.raw)
+		here, there := apitest.NewHarness(t, api.Limits{}), apitest.NewHarness(t, api.Limits{})
+		style := apitest.RequestStyle{Method: http.MethodPost, V3: test.v3}
+		r := here.Request(style, "CreateKey", params{"RegionId": "cn-any"})
+		withFirstHost, replay := apitest.CloneRequest(t, r), apitest.CloneRequest(t, r)
+		if got := here.Serve(t, here.Server, style, r); got.Code != "" {
+			t.Fatalf("the response is %s; want success", got.Raw)
 		}
-		there.identity.MinSignature = test.minSignature
+		there.Identity.MinSignature = test.minSignature
 		if !test.sharedName {
 			replay.Host = "kms.there.test"
-			var err error
-			if there.server.verifier, err = auth.NewVerifier(there.server.cfg.Identities, nil, []string{replay.Host}); err != nil {
+			if err := there.Server.SetHost(replay.Host); err != nil {
 				t.Fatal(err)
 			}
-			if got := there.send(t, there.server, style, withFirstHost); got.code != protocol.CodeInvalidParameter {
-				t.Errorf("%+v, with the first Host: %s; want code InvalidParameter", test, got.raw)
+			if got := there.Serve(t, there.Server, style, withFirstHost); got.Code != protocol.CodeInvalidParameter {
+				t.Errorf("%+v, with the first Host: %s; want code InvalidParameter", test, got.Raw)
 			}
 		}
-		if got := there.send(t, there.server, style, replay); got.code != test.want {
-			t.Errorf("%+v: the response is %s; want code %v", test, got.raw, test.want)
+		if got := there.Serve(t, there.Server, style, replay); got.Code != test.want {
+			t.Errorf("%+v: the response is %s; want code %v", test, got.Raw, test.want)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"errors"
@@ -10,9 +10,11 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"meridian/cluster/api"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/internal/wire"
+	"meridian/cluster/api/tests/apitest"
 	"meridian/cluster/backup"
 	"meridian/cluster/protocol"
 	"meridian/store/storetest/tier"
@@ -34,7 +36,7 @@ func (w stalledWriter) Write([]byte) (int, error) {
 // While two downloads are stalled, a third is throttled. It succeeds once they have ended.
 func TestConcurrentBackupsAreLimited(t *testing.T) {
 	t.Parallel()
-	_, _, servers := realRegion(t, 1)
+	_, _, servers := apitest.RealRegion(t, 1)
 	arrived, gone := make(chan struct{}), make(chan struct{})
 	stalled := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		servers[0].ServeHTTP(stalledWriter{httptest.NewRecorder(), arrived, gone}, r)
@@ -43,7 +45,8 @@ func TestConcurrentBackupsAreLimited(t *testing.T) {
 	web := httptest.NewServer(servers[0])
 	defer web.Close()
 	save := func(url string) (string, error) {
-		c, err := client.New(client.Config{Endpoints: []string{url}, AccessKeyID: testAccessKey, Secret: []byte(testSecret)})
+		c, err := client.New(client.Config{Endpoints: []string{url}, AccessKeyID: apitest.AccessKey,
+			Secret: []byte(apitest.Secret)})
 		if err != nil {
 			return "", err
 		}
@@ -80,11 +83,11 @@ func TestConcurrentBackupsAreLimited(t *testing.T) {
 // connection, so that the client cannot mistake the download for a complete one.
 func TestAbortedBackupTellsTheCallerWhyAndStillFails(t *testing.T) {
 	t.Parallel()
-	_, _, servers := realRegion(t, 1)
+	_, _, servers := apitest.RealRegion(t, 1)
 	aborted := &backup.AbortError{Reason: "the disk is full"}
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		stream := io.MultiReader(strings.NewReader("MERIBAK1"), iotest.ErrReader(aborted))
-		servers[0].streamBackup(w, "request", io.NopCloser(stream))
+		servers[0].StreamBackup(w, "request", io.NopCloser(stream))
 	}))
 	defer web.Close()
 	resp, err := web.Client().Get(web.URL)
@@ -102,7 +105,7 @@ func TestAbortedBackupTellsTheCallerWhyAndStillFails(t *testing.T) {
 func TestBackupHasTheStandardHeaders(t *testing.T) {
 	s, _, _ := newFaultyServer(t, func() error { return nil })
 	w := httptest.NewRecorder()
-	s.streamBackup(w, "request", io.NopCloser(strings.NewReader("MERIBAK1")))
+	s.StreamBackup(w, "request", io.NopCloser(strings.NewReader("MERIBAK1")))
 	for name, want := range map[string]string{
 		"Content-Type":      actions.BackupContentType,
 		"Cache-Control":     "no-store",
@@ -120,24 +123,24 @@ func TestBackupHasTheStandardHeaders(t *testing.T) {
 // backup. The node must close the backup, which frees its slot.
 func TestNoBackupIsSentWithoutItsAuditRecord(t *testing.T) {
 	tier.Slow(t)
-	h, _, servers := realRegion(t, 1)
-	cfg := servers[0].cfg
-	cfg.Audit = newHarness(t, Limits{}).server.cfg.Audit
+	h, _, servers := apitest.RealRegion(t, 1)
+	cfg := *servers[0].Parts().Config
+	cfg.Audit = apitest.NewHarness(t, api.Limits{}).Server.Parts().Config.Audit
 	if err := cfg.Audit.Abort(); err != nil {
 		t.Fatal(err)
 	}
-	s, err := New(cfg)
+	s, err := api.New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
 
-	request := h.request(requestStyle{method: http.MethodPost}, "SaveBackup", params{"AllowStale": "true"})
+	request := h.Request(apitest.RequestStyle{Method: http.MethodPost}, "SaveBackup", params{"AllowStale": "true"})
 	w, failure := serve(t, s, request)
 	if failure.Code != protocol.CodeServiceUnavailableTemporary {
 		t.Errorf("got status %d with %.100q, want ServiceUnavailableTemporary", w.Code, w.Body)
 	}
-	if got := s.service.NewCall(new(wire.Response)).BackupSlots().Used(); got != 0 {
+	if got := s.NewCall(new(wire.Response)).BackupSlots().Used(); got != 0 {
 		t.Errorf("%d slots for backups are in use, want none", got)
 	}
 }

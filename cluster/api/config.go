@@ -98,9 +98,9 @@ type Config struct {
 	Logger  *slog.Logger          // default: discard
 	Metrics prometheus.Registerer // default: none
 
-	generateKey func(crypto.Algorithm) (*crypto.PrivateKey, error) // tests substitute a faster function
-	// adjustReplication lets a simulation substitute its network.
-	adjustReplication func(*replicate.Config)
+	GenerateKey func(crypto.Algorithm) (*crypto.PrivateKey, error) // default crypto.GenerateKey; tests use a faster one
+	// AdjustReplication lets a simulation substitute its network.
+	AdjustReplication func(*replicate.Config)
 }
 
 // check fills in defaults and reports all configuration errors together.
@@ -137,8 +137,8 @@ func (cfg *Config) check() error {
 	)
 	need(cfg.Limits.Connections > 0, "connection limit must be positive, got %d", cfg.Limits.Connections)
 	need(cfg.Limits.RequestMemory > 0, "request memory limit must be positive, got %d", cfg.Limits.RequestMemory)
-	if cfg.generateKey == nil {
-		cfg.generateKey = crypto.GenerateKey
+	if cfg.GenerateKey == nil {
+		cfg.GenerateKey = crypto.GenerateKey
 	}
 	if cfg.IsReady == nil {
 		cfg.IsReady = func() bool { return true }

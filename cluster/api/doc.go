@@ -34,27 +34,12 @@
 //
 // # Tests
 //
-// The tests of the subpackages' actions are here too, because they call a whole [Server]. Their files begin with:
+// The tests here cover HTTP, connections, limits, signatures and shutdown. Those of the actions call a whole [Server]
+// too, and are in the directory tests:
 //
-//	harness, fixtures                          a server, its regions, and a valid request for each action
-//	action_table, api_reference, parameters,   conformance with Alibaba Cloud's API, and docs/api.md
-//	  response_fields, error_details, dryrun
-//	http, conn, server, authenticate, nonces   connections, limits, signatures and replays
-//	key, tag, list, scan, search, import       keys, aliases, tags and imported material
-//	encrypt_decrypt, asymmetric, mac,          cryptographic actions, and the forms of their input
-//	  data_key, export, input_forms, fips
-//	batch, migration                           batches, and moving data keys between regions
-//	guards                                     each reason to reject a key, on each action that uses one
-//	ram, user, policy, permissions, check,     users and their permissions
-//	  authorization, explain
-//	workload, sign_in                          tokens of workloads and people
-//	audit                                      the audit log
-//	aws                                        the AWS API
-//	consistency, write, corrupt, unavailable   the promises of one region under faults
-//	replica, trust_region, stored_arns         keys in several regions
-//	pair                                       paired regions
-//	pairsim                                    the simulation of paired regions; start with pairsim_world_test.go
-//	bench                                      benchmarks
-//
-// The simulation shares this package's harness, and other tests use it too, so it has no package of its own.
+//	actions   keys, cryptography, batches, migration and the audit log; also generates docs/api.md
+//	aws       the AWS API
+//	users     users, policies, workloads and sign-in
+//	pairs     replicas and pairs, with the simulation of paired regions
+//	apitest   the harness that they all share
 package api

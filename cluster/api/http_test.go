@@ -1,82 +1,36 @@
-package api
+package api_test
 
 import (
 	"bufio"
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/netip"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api"
+	"meridian/cluster/api/tests/apitest"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 )
 
-// listen serves s on a loopback port, with its production HTTP settings, and returns the address.
-func listen(t testing.TB, s *Server, proxies ...netip.Prefix) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := s.HTTPServer()
-	done := make(chan error, 1)
-	go func() { done <- server.Serve(s.Listener(l, proxies)) }()
-	t.Cleanup(func() {
-		_ = server.Close()
-		if err := <-done; err != http.ErrServerClosed {
-			t.Errorf("Serve returned %v; want http.ErrServerClosed", err)
-		}
-	})
-	return l.Addr().String()
-}
-
-func dial(t testing.TB, addr string) net.Conn {
-	t.Helper()
-	c, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = c.Close() })
-	if err := c.SetDeadline(time.Now().Add(20 * time.Second)); err != nil {
-		t.Fatal(err)
-	}
-	return c
-}
-
-// ask sends a raw HTTP request and returns the response's status.
-func ask(t *testing.T, c net.Conn, request string) (int, error) {
-	t.Helper()
-	if _, err := io.WriteString(c, request); err != nil {
-		return 0, err
-	}
-	response, err := http.ReadResponse(bufio.NewReader(c), nil)
-	if err != nil {
-		return 0, err
-	}
-	_, err = io.Copy(io.Discard, response.Body)
-	return response.StatusCode, err
-}
-
 // The request line and headers may have 64 KiB together. A larger request gets 431. Within the limit, the request is
 // parsed, and gets 400 because it is unsigned.
 func TestRequestHeadersAreLimitedTo64KiB(t *testing.T) {
-	addr := listen(t, newBareServer(t, bareServerNow, []string{faceHost}))
+	addr := apitest.Listen(t, newBareServer(t, bareServerNow, []string{faceHost}))
 	for size, want := range map[int]int{
-		9 << 10:            http.StatusBadRequest,
-		MaxHeaderBytes:     http.StatusBadRequest,
-		MaxHeaderBytes + 1: http.StatusRequestHeaderFieldsTooLarge,
+		9 << 10:                http.StatusBadRequest,
+		api.MaxHeaderBytes:     http.StatusBadRequest,
+		api.MaxHeaderBytes + 1: http.StatusRequestHeaderFieldsTooLarge,
 	} {
 		head := "GET /?a=%s HTTP/1.1\r\nHost: x\r\n\r\n"
 		// Pad the query so that the request has exactly size bytes. The 2 is the length of "%s".
-		status, err := ask(t, dial(t, addr), fmt.Sprintf(head, strings.Repeat("x", size-len(head)+2)))
+		status, err := apitest.Ask(t, apitest.Dial(t, addr), fmt.Sprintf(head, strings.Repeat("x", size-len(head)+2)))
 		if err != nil || status != want {
 			t.Errorf("headers of %d bytes: got status %d and error %v; want status %d", size, status, err, want)
 		}
@@ -105,7 +59,7 @@ func TestHTTPServerLimits(t *testing.T) {
 // Signatures cover the Host header, which HTTP/2 replaces with the pseudo-header :authority. The valid POST requests
 // among the signature test vectors must still pass the signature check over HTTP/2.
 func TestSignatureVectorsAreAcceptedOverHTTP2(t *testing.T) {
-	var node atomic.Pointer[Server]
+	var node atomic.Pointer[api.Server]
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { node.Load().ServeHTTP(w, r) }))
 	server.EnableHTTP2 = true
 	server.StartTLS()
@@ -141,7 +95,7 @@ func TestSignatureVectorsAreAcceptedOverHTTP2(t *testing.T) {
 // Requests from a browser or a health checker get the API's JSON errors. They never get one of net/http's own error
 // pages, or a redirect, which a signed request cannot follow.
 func TestUnknownPathsAndMethodsGetAPIErrors(t *testing.T) {
-	addr := listen(t, newBareServer(t, bareServerNow, []string{faceHost}))
+	addr := apitest.Listen(t, newBareServer(t, bareServerNow, []string{faceHost}))
 	for request, want := range map[string]string{
 		"GET /console":     protocol.CodeInvalidActionNotFound,
 		"GET //":           protocol.CodeInvalidActionNotFound,
@@ -152,7 +106,7 @@ func TestUnknownPathsAndMethodsGetAPIErrors(t *testing.T) {
 		"OPTIONS *":        protocol.CodeUnsupportedHTTPMethod,
 		"CONNECT h:1":      protocol.CodeUnsupportedHTTPMethod,
 	} {
-		c := dial(t, addr)
+		c := apitest.Dial(t, addr)
 		if _, err := io.WriteString(c, request+" HTTP/1.1\r\nHost: "+faceHost+"\r\nContent-Length: 0\r\n\r\n"); err != nil {
 			t.Fatal(err)
 		}
@@ -174,8 +128,8 @@ func TestUnknownPathsAndMethodsGetAPIErrors(t *testing.T) {
 // By default, net/http itself responds to "OPTIONS *" with status 200. The server must instead reject it with 403, like
 // any other unsupported method.
 func TestOptionsForTheWholeServerIsRejected(t *testing.T) {
-	addr := listen(t, newBareServer(t, bareServerNow, []string{faceHost}))
-	status, err := ask(t, dial(t, addr), "OPTIONS * HTTP/1.1\r\nHost: x\r\n\r\n")
+	addr := apitest.Listen(t, newBareServer(t, bareServerNow, []string{faceHost}))
+	status, err := apitest.Ask(t, apitest.Dial(t, addr), "OPTIONS * HTTP/1.1\r\nHost: x\r\n\r\n")
 	if err != nil || status != http.StatusForbidden {
 		t.Errorf("got status %d and error %v; want status 403", status, err)
 	}
@@ -189,10 +143,10 @@ func TestEarlyRejectionsReachAClientThatIsStillSending(t *testing.T) {
 	data := strings.Repeat("x", 16<<20)
 	body := fmt.Sprintf("Content-Length: %d\r\n\r\n%s", len(data), data)
 	chunks := fmt.Sprintf("Transfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n0\r\n\r\n", len(data), data)
-	const post = "POST / HTTP/1.1\r\nHost: " + testHost + "\r\n"
-	addr := listen(t, newHarness(t, Limits{}).server)
-	throttling := listen(t, newHarness(t, Limits{ConnectionsPerAddress: 1}).server)
-	if _, err := ask(t, dial(t, throttling), post+"\r\n"); err != nil { // takes the only connection
+	const post = "POST / HTTP/1.1\r\nHost: " + apitest.Host + "\r\n"
+	addr := apitest.Listen(t, apitest.NewHarness(t, api.Limits{}).Server)
+	throttling := apitest.Listen(t, apitest.NewHarness(t, api.Limits{ConnectionsPerAddress: 1}).Server)
+	if _, err := apitest.Ask(t, apitest.Dial(t, throttling), post+"\r\n"); err != nil { // takes the only connection
 		t.Fatal(err)
 	}
 	for _, test := range []struct {
@@ -210,7 +164,7 @@ func TestEarlyRejectionsReachAClientThatIsStillSending(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel() // net/http waits half a second before it closes such a connection
-			status, err := ask(t, dial(t, test.addr), test.head+test.rest)
+			status, err := apitest.Ask(t, apitest.Dial(t, test.addr), test.head+test.rest)
 			if err != nil || status != test.want {
 				t.Errorf("got status %d and error %v, want status %d", status, err, test.want)
 			}

@@ -35,7 +35,7 @@ func TestLinkKeepsOneConnectionForEachEntry(t *testing.T) {
 		t.Helper()
 		link := &storepb.Link{TransportVersion: linkVersion}
 		peer := &storepb.TrustedRegion{Id: "there", Endpoints: []string{web.URL}, Link: link}
-		if _, err := transport.Send(t.Context(), peer, crypto.Secret(testSecret), []byte("request")); err != nil {
+		if _, err := transport.Send(t.Context(), peer, crypto.Secret("the secret of the link"), []byte("request")); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -62,8 +62,8 @@ func newReplication(s *Server) *replication {
 		EvictKey:   s.evictKey,
 		Now:        cfg.Now,
 	}
-	if cfg.adjustReplication != nil {
-		cfg.adjustReplication(&service)
+	if cfg.AdjustReplication != nil {
+		cfg.AdjustReplication(&service)
 	}
 	r.service = replicate.New(service)
 	if cfg.AsksPartnerFirst {

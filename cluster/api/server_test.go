@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"bytes"
@@ -15,6 +15,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api"
+	"meridian/cluster/api/tests/apitest"
 	"meridian/cluster/node"
 	"meridian/cluster/node/nodeerr"
 	"meridian/cluster/protocol"
@@ -34,7 +36,7 @@ func (r faultyRegion) ReadWith(context.Context, node.ReadOptions, func(*store.Vi
 }
 
 // newFaultyServer returns a server on a faultyRegion, with its log and its metrics.
-func newFaultyServer(t *testing.T, read func() error) (*Server, *bytes.Buffer, *prometheus.Registry) {
+func newFaultyServer(t *testing.T, read func() error) (*api.Server, *bytes.Buffer, *prometheus.Registry) {
 	t.Helper()
 	ids, err := access.NewRoot("1", access.RootKey{ID: faceKey, Secret: crypto.Secret(faceSecret)})
 	if err != nil {
@@ -42,7 +44,7 @@ func newFaultyServer(t *testing.T, read func() error) (*Server, *bytes.Buffer, *
 	}
 	log := new(bytes.Buffer)
 	registry := prometheus.NewRegistry()
-	s, err := New(Config{
+	s, err := api.New(api.Config{
 		Backend:    faultyRegion{read: read},
 		RegionID:   "cn-test-1",
 		Account:    "1",
@@ -264,7 +266,8 @@ func TestMetricLabels(t *testing.T) {
 }
 
 func TestConfigReportsEveryMistake(t *testing.T) {
-	_, err := New(Config{Limits: Limits{Plaintext: protocol.MaxPlaintextBytes + 1, NoncesPerKey: 10, Nonces: 5, Keys: -1}})
+	_, err := api.New(api.Config{Limits: api.Limits{Plaintext: protocol.MaxPlaintextBytes + 1, NoncesPerKey: 10,
+		Nonces: 5, Keys: -1}})
 	if err == nil {
 		t.Fatal("New accepted an invalid configuration")
 	}
@@ -280,15 +283,15 @@ func TestConfigReportsEveryMistake(t *testing.T) {
 // The server reuses its request buffers. If it cached an alias name without copying it, a later request would overwrite
 // the name, and the alias would resolve to the wrong key.
 func TestAliasNamesOutliveTheirRequest(t *testing.T) {
-	h := newHarness(t, Limits{})
+	h := apitest.NewHarness(t, api.Limits{})
 	keys := make(map[string]string)
 	for _, alias := range []string{"alias/aa", "alias/bb", "alias/cc", "alias/dd"} {
-		keys[alias] = h.newKey(t)
-		h.ok(t, "CreateAlias", params{"AliasName": alias, "KeyId": keys[alias]})
+		keys[alias] = h.NewKey(t)
+		h.OK(t, "CreateAlias", params{"AliasName": alias, "KeyId": keys[alias]})
 	}
 	for range 50 {
 		for alias, key := range keys {
-			if got := h.ok(t, "Encrypt", params{"KeyId": alias, "Plaintext": b64("x")}).text("KeyId"); got != key {
+			if got := h.OK(t, "Encrypt", params{"KeyId": alias, "Plaintext": apitest.B64("x")}).Text("KeyId"); got != key {
 				t.Fatalf("%s resolves to %s, want %s", alias, got, key)
 			}
 		}
@@ -296,36 +299,36 @@ func TestAliasNamesOutliveTheirRequest(t *testing.T) {
 }
 
 func TestCryptographicCallsStayWithinTheirAllocationBudget(t *testing.T) {
-	if raceEnabled {
+	if apitest.RaceEnabled {
 		t.Skip("the race detector allocates")
 	}
 	const budget = 12
-	h := newHarness(t, Limits{})
-	key := h.newKey(t)
+	h := apitest.NewHarness(t, api.Limits{})
+	key := h.NewKey(t)
 	for action, p := range map[string]params{
-		"Encrypt":         {"KeyId": key, "Plaintext": benchmarkPlaintext(4096)},
-		"Decrypt":         {"CiphertextBlob": h.encrypt(t, key, strings.Repeat("x", 4096))},
+		"Encrypt":         {"KeyId": key, "Plaintext": apitest.BenchmarkPlaintext(4096)},
+		"Decrypt":         {"CiphertextBlob": h.Encrypt(t, key, strings.Repeat("x", 4096))},
 		"GenerateDataKey": {"KeyId": key},
 	} {
-		for _, form := range []requestStyle{
-			{method: http.MethodGet},
-			{method: http.MethodPost, v3: true},
-			{method: http.MethodPost, xml: true},
+		for _, form := range []apitest.RequestStyle{
+			{Method: http.MethodGet},
+			{Method: http.MethodPost, V3: true},
+			{Method: http.MethodPost, XML: true},
 		} {
 			const runs = 200
 			requests := make([]*http.Request, 0, runs+1)
 			for range runs + 1 {
-				requests = append(requests, h.request(form, action, p))
+				requests = append(requests, h.Request(form, action, p))
 			}
-			w := &discardWriter{header: make(http.Header)}
+			w := &apitest.DiscardWriter{Headers: make(http.Header)}
 			next := 0
 			got := testing.AllocsPerRun(runs, func() {
-				w.reset()
-				h.server.ServeHTTP(w, requests[next])
+				w.Reset()
+				h.Server.ServeHTTP(w, requests[next])
 				next++
 			})
-			if w.status != http.StatusOK {
-				t.Errorf("%s, %v: got the status %d, want 200", action, form, w.status)
+			if w.Status != http.StatusOK {
+				t.Errorf("%s, %v: got the status %d, want 200", action, form, w.Status)
 			}
 			if got > budget {
 				t.Errorf("%s, %v: %v allocations, want at most %d", action, form, got, budget)
@@ -348,10 +351,11 @@ func (w *retainingWriter) Write(b []byte) (int, error) {
 // The buffer of a response stays in a pool, so a plaintext must be wiped from it once it has been sent.
 func TestResponseIsWipedOnceItIsSent(t *testing.T) {
 	tier.Slow(t)
-	h := newHarness(t, Limits{})
-	blob := h.encrypt(t, h.newKey(t), "hello")
+	h := apitest.NewHarness(t, api.Limits{})
+	blob := h.Encrypt(t, h.NewKey(t), "hello")
 	w := &retainingWriter{ResponseRecorder: httptest.NewRecorder()}
-	h.server.ServeHTTP(w, h.request(requestStyle{method: http.MethodPost}, "Decrypt", params{"CiphertextBlob": blob}))
+	h.Server.ServeHTTP(w, h.Request(apitest.RequestStyle{Method: http.MethodPost}, "Decrypt",
+		params{"CiphertextBlob": blob}))
 	if !strings.Contains(w.Body.String(), "aGVsbG8=") {
 		t.Fatalf("the response is %s, want the plaintext", w.Body)
 	}
@@ -364,20 +368,16 @@ func TestResponseIsWipedOnceItIsSent(t *testing.T) {
 // signature. It must not count as authenticated, nor lose its connection.
 func TestRequestInheritsNothingFromThePreviousOne(t *testing.T) {
 	s, _, _ := newFaultyServer(t, func() error { return node.ErrUnavailable })
-	x := newExchange(s)
-	x.isPairedUser = true
-	x.account.authenticated = true
-	x.account.interrupted.Store(true)
-	s.exchanges.New = func() any { return x }
+	x := s.PoolUsedExchange()
 
 	w, _ := serve(t, s, signForBareServer(bareServerParams(), "another secret"))
 	if got := w.Header().Get("Connection"); got != "" {
 		t.Errorf("the header Connection is %q, want none", got)
 	}
-	if x.account.authenticated {
+	if x.IsAuthenticated() {
 		t.Error("the request counts as authenticated")
 	}
-	if x.isPairedUser {
+	if x.IsPairedUser() {
 		t.Error("the request counts as that of a paired user")
 	}
 }
@@ -386,11 +386,11 @@ func TestRequestInheritsNothingFromThePreviousOne(t *testing.T) {
 // or the node would soon close connections instead of responding.
 func TestRejectedRequestReturnsItsMemory(t *testing.T) {
 	s, _, _ := newFaultyServer(t, func() error { return node.ErrUnavailable })
-	s.memory.Size = 1
+	s.Memory().Size = 1
 	if w, _ := serve(t, s, signForBareServer(bareServerParams(), faceSecret)); w.Code != http.StatusTooManyRequests {
 		t.Fatalf("got status %d, want 429", w.Code)
 	}
-	if got := s.rejections.Used(); got != 0 {
+	if got := s.RejectionMemory().Used(); got != 0 {
 		t.Errorf("%d bytes are still reserved for rejections, want none", got)
 	}
 }

@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/access/oidc"
+	"meridian/cluster/api"
 	"meridian/cluster/node"
 	"meridian/crypto"
 	"meridian/store"
@@ -43,14 +44,14 @@ func (r *slowReadRegion) AwaitLeaderTerm(ctx context.Context) (context.Context, 
 }
 
 // withSlowReads runs a test on a simulated clock, with a server on a slowReadRegion whose background work is idle.
-func withSlowReads(t *testing.T, test func(t *testing.T, s *Server, region *slowReadRegion)) {
+func withSlowReads(t *testing.T, test func(t *testing.T, s *api.Server, region *slowReadRegion)) {
 	synctest.Test(t, func(t *testing.T) {
 		ids, err := access.NewRoot("1", access.RootKey{ID: faceKey, Secret: crypto.Secret(faceSecret)})
 		if err != nil {
 			t.Fatal(err)
 		}
 		region := &slowReadRegion{terms: make(chan context.Context)}
-		s, err := New(Config{
+		s, err := api.New(api.Config{
 			Backend:    region,
 			RegionID:   "cn-test-1",
 			Account:    "1",
@@ -71,7 +72,7 @@ func withSlowReads(t *testing.T, test func(t *testing.T, s *Server, region *slow
 
 // The node closes its state after the server. So Close must wait for background work that is still reading.
 func TestCloseWaitsForBackgroundWork(t *testing.T) {
-	wantWait := func(t *testing.T, s *Server, region *slowReadRegion) {
+	wantWait := func(t *testing.T, s *api.Server, region *slowReadRegion) {
 		t.Helper()
 		synctest.Wait()
 		if !region.isReading.Load() {
@@ -83,15 +84,15 @@ func TestCloseWaitsForBackgroundWork(t *testing.T) {
 		}
 	}
 	t.Run("a poll of the issuers", func(t *testing.T) {
-		withSlowReads(t, func(t *testing.T, s *Server, region *slowReadRegion) {
+		withSlowReads(t, func(t *testing.T, s *api.Server, region *slowReadRegion) {
 			region.untilSlow.Store(1)
-			s.issuers.poller.Refresh(t.Context(), "client", []*storepb.Issuer{{Id: "issuer"}})
+			s.Parts().Poller.Refresh(t.Context(), "client", []*storepb.Issuer{{Id: "issuer"}})
 			wantWait(t, s, region)
 		})
 	})
 	t.Run("each of the leader's three loops", func(t *testing.T) {
 		for read := range int32(3) {
-			withSlowReads(t, func(t *testing.T, s *Server, region *slowReadRegion) {
+			withSlowReads(t, func(t *testing.T, s *api.Server, region *slowReadRegion) {
 				region.untilSlow.Store(read + 1)
 				region.terms <- t.Context()
 				wantWait(t, s, region)
@@ -102,16 +103,16 @@ func TestCloseWaitsForBackgroundWork(t *testing.T) {
 
 // A node that has lost the leadership must stop reporting the state of replication from its term.
 func TestFormerLeaderHasNoSyncer(t *testing.T) {
-	withSlowReads(t, func(t *testing.T, s *Server, region *slowReadRegion) {
+	withSlowReads(t, func(t *testing.T, s *api.Server, region *slowReadRegion) {
 		term, endTerm := context.WithCancel(t.Context())
 		region.terms <- term
 		synctest.Wait()
-		if s.replication.syncer.Load() == nil {
+		if s.Syncer() == nil {
 			t.Error("the leader has no syncer, want one")
 		}
 		endTerm()
 		synctest.Wait()
-		if s.replication.syncer.Load() != nil {
+		if s.Syncer() != nil {
 			t.Error("the former leader has a syncer, want none")
 		}
 	})
@@ -119,12 +120,12 @@ func TestFormerLeaderHasNoSyncer(t *testing.T) {
 
 // The exchange of a token waits for a poll that hangs. It must not delay a shutdown.
 func TestDrainEndsTheWaitForAnIssuersKeys(t *testing.T) {
-	withSlowReads(t, func(t *testing.T, s *Server, region *slowReadRegion) {
+	withSlowReads(t, func(t *testing.T, s *api.Server, region *slowReadRegion) {
 		region.untilSlow.Store(1)
 		const drainAfter = oidc.FetchTimeout / 2
 		time.AfterFunc(drainAfter, s.Drain)
 		start := time.Now()
-		s.issuers.poller.Refresh(t.Context(), "client", []*storepb.Issuer{{Id: "issuer"}})
+		s.Parts().Poller.Refresh(t.Context(), "client", []*storepb.Issuer{{Id: "issuer"}})
 		if got := time.Since(start); got != drainAfter {
 			t.Errorf("the wait has taken %v, want %v", got, drainAfter)
 		}

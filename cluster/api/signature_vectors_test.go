@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"bufio"
@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api"
+	"meridian/cluster/api/tests/apitest"
 	"meridian/cluster/keys/custody"
 	"meridian/cluster/node"
 	"meridian/cluster/protocol"
@@ -87,11 +89,11 @@ func (v vector) request(t testing.TB) *http.Request {
 
 // noRegion is a backend that is unavailable for every action. It may optionally hold a region without users, from which
 // it then serves only the reads that authentication needs.
-type noRegion struct{ empty *testRegion }
+type noRegion struct{ empty *apitest.Region }
 
 func (r noRegion) ReadWith(_ context.Context, o node.ReadOptions, f func(*store.View) error) error {
 	if r.empty != nil && (o.Stale || o.AtOnce) {
-		return r.empty.view(f)
+		return r.empty.View(f)
 	}
 	return node.ErrUnavailable
 }
@@ -99,12 +101,15 @@ func (noRegion) HandlePeerQuery(node.Topic, node.PeerQueryHandler)              
 func (noRegion) QueryPeers(context.Context, node.Topic, []byte) []node.PeerResponse { return nil }
 func (noRegion) SetPurgeConfirmer(node.PurgeConfirmer)                              {}
 func (noRegion) Applied() uint64                                                    { return 7 }
+
 func (noRegion) Propose(context.Context, *storepb.Command) (*storepb.Result, error) {
 	return nil, node.ErrUnavailable
 }
+
 func (noRegion) Cipher(*store.View, *store.Key, crypto.VersionID) (crypto.Cipher, error) {
 	return nil, node.ErrUnavailable
 }
+
 func (noRegion) PrivateKey(*store.View, *store.Key, crypto.VersionID) (*crypto.PrivateKey, error) {
 	return nil, node.ErrUnavailable
 }
@@ -112,6 +117,7 @@ func (noRegion) PrivateKey(*store.View, *store.Key, crypto.VersionID) (*crypto.P
 func (noRegion) MACKey(*store.View, *store.Key, crypto.VersionID) (*crypto.MACKey, error) {
 	return nil, node.ErrUnavailable
 }
+
 func (noRegion) TransportKey(*store.View, uint32) (*crypto.TransportKey, error) {
 	return nil, node.ErrUnavailable
 }
@@ -125,13 +131,16 @@ func (noRegion) Members(context.Context) ([]protocol.MemberStatus, error) {
 
 func (noRegion) Custody() *custody.Custody { return nil }
 func (noRegion) Backups() *node.Backups    { return nil }
+
 func (noRegion) Levels(context.Context) (node.Levels, error) {
 	return node.Levels{}, node.ErrUnavailable
 }
+
 func (noRegion) NewTransportKey(uint32) (*storepb.AddTransportKey, error) {
 	return nil, node.ErrUnavailable
 }
 func (noRegion) Wrap(crypto.Binding, []byte) ([]byte, error) { return nil, node.ErrUnavailable }
+
 func (noRegion) Unwrap(crypto.Binding, []byte) (crypto.Secret, error) {
 	return nil, node.ErrUnavailable
 }
@@ -140,22 +149,24 @@ func (noRegion) Derive(crypto.Purpose) (crypto.Secret, error) {
 	return nil, node.ErrUnavailable
 }
 func (noRegion) SelfCheck(crypto.Binding, []byte) error { return node.ErrUnavailable }
+
 func (noRegion) Fingerprint(crypto.Binding, []byte) ([]byte, error) {
 	return nil, node.ErrUnavailable
 }
+
 func (noRegion) SameMaterial(crypto.Binding, []byte, []byte) (bool, error) {
 	return false, node.ErrUnavailable
 }
 
 // newBareServer returns a server that can authenticate requests, but whose backend is unavailable.
-func newBareServer(t testing.TB, now time.Time, hosts []string, keys ...access.RootKey) *Server {
+func newBareServer(t testing.TB, now time.Time, hosts []string, keys ...access.RootKey) *api.Server {
 	t.Helper()
 	ids, err := access.NewRoot("100000000000001", keys...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := New(Config{
-		Backend:    noRegion{newTestRegion(t, time.Now)},
+	s, err := api.New(api.Config{
+		Backend:    noRegion{apitest.NewTestRegion(t, time.Now)},
 		RegionID:   "cn-test-1",
 		Account:    "100000000000001",
 		NodeID:     "n1",
@@ -175,7 +186,7 @@ type errorResponse struct{ RequestId, HostId, Code, Message, Recommend string }
 
 // serve passes a request to the server, and decodes the error response, if any. If that is in XML, only its code is
 // decoded.
-func serve(t testing.TB, s *Server, r *http.Request) (*httptest.ResponseRecorder, errorResponse) {
+func serve(t testing.TB, s *api.Server, r *http.Request) (*httptest.ResponseRecorder, errorResponse) {
 	t.Helper()
 	w := httptest.NewRecorder()
 	s.ServeHTTP(w, r)

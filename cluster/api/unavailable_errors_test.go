@@ -1,10 +1,12 @@
-package api
+package api_test
 
 import (
 	"strings"
 	"testing"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api"
+	"meridian/cluster/api/tests/apitest"
 	"meridian/cluster/node"
 	"meridian/cluster/node/nodeerr"
 	"meridian/cluster/protocol"
@@ -12,43 +14,43 @@ import (
 )
 
 func TestUnavailableNodeGivesItsReason(t *testing.T) {
-	h := newHarness(t, Limits{})
+	h := apitest.NewHarness(t, api.Limits{})
 	for want, err := range map[string]error{
 		"it has no contact with a leader": node.ErrUnavailable,
 		"it is behind the leader":         &nodeerr.UnavailableError{Reason: "it is behind the leader"},
 	} {
-		h.readErr = err
-		if r := h.fails(t, protocol.CodeServiceUnavailableTemporary, "ListKeys", nil); !strings.Contains(r.raw, want) {
-			t.Errorf("got %s, want the reason %q", r.raw, want)
+		h.ReadErr = err
+		if r := h.Fails(t, protocol.CodeServiceUnavailableTemporary, "ListKeys", nil); !strings.Contains(r.Raw, want) {
+			t.Errorf("got %s, want the reason %q", r.Raw, want)
 		}
 	}
 }
 
 func TestRequestIDOfA503LeadsToItsCause(t *testing.T) {
-	for cause, breakNode := range map[string]func(*harness){
-		"it has no contact with a leader": func(h *harness) { h.readErr = node.ErrUnavailable },
+	for cause, breakNode := range map[string]func(*apitest.Harness){
+		"it has no contact with a leader": func(h *apitest.Harness) { h.ReadErr = node.ErrUnavailable },
 		// The node rejects these requests before it authenticates them.
-		"its clock is wrong": func(h *harness) { h.server.clock.problem.Store(new("its clock is wrong")) },
+		"its clock is wrong": func(h *apitest.Harness) { h.Server.SetClockProblem(new("its clock is wrong")) },
 	} {
 		t.Run(cause, func(t *testing.T) {
-			h := newHarness(t, Limits{})
+			h := apitest.NewHarness(t, api.Limits{})
 			breakNode(h)
-			replies := []reply{
-				h.call(t, "DescribeKey", params{"KeyId": "alias/" + misplacedSecret}),
-				h.callAWS(t, "DescribeKey", fields{"KeyId": "alias/" + misplacedSecret}),
+			replies := []apitest.Reply{
+				h.Call(t, "DescribeKey", params{"KeyId": "alias/" + apitest.MisplacedSecret}),
+				h.CallAWS(t, "DescribeKey", apitest.Fields{"KeyId": "alias/" + apitest.MisplacedSecret}),
 			}
-			h.readErr = nil
-			h.server.clock.problem.Store(nil)
+			h.ReadErr = nil
+			h.Server.SetClockProblem(nil)
 			for _, r := range replies {
-				recorded := auditRecordsOf(t, h.server, r)[0].Problem
+				recorded := apitest.AuditRecordsOf(t, h.Server, r)[0].Problem
 				if !strings.Contains(recorded, cause) {
-					t.Errorf("%s is recorded with the problem %q, want %q", r.raw, recorded, cause)
+					t.Errorf("%s is recorded with the problem %q, want %q", r.Raw, recorded, cause)
 				}
-				explained := h.explain(t, r)
-				explained.has(t, params{
+				explained := h.Explain(t, r)
+				explained.Has(t, params{
 					"RefusedWith": protocol.CodeServiceUnavailableTemporary, "Action": "DescribeKey", "Problem": recorded,
 				})
-				explained.omits(t, misplacedSecret)
+				explained.Omits(t, apitest.MisplacedSecret)
 			}
 		})
 	}
@@ -56,16 +58,16 @@ func TestRequestIDOfA503LeadsToItsCause(t *testing.T) {
 
 func TestFloodOf503sEvictsNoDenial(t *testing.T) {
 	tier.Slow(t)
-	h := newHarness(t, Limits{})
-	denial := h.newUser(t).fails(t, forbidden, "ListKeys", nil)
-	h.server.clock.problem.Store(new("its clock is wrong"))
-	oldest := h.call(t, "ListKeys", nil)
-	var newest reply
+	h := apitest.NewHarness(t, api.Limits{})
+	denial := h.NewUser(t).Fails(t, apitest.Forbidden, "ListKeys", nil)
+	h.Server.SetClockProblem(new("its clock is wrong"))
+	oldest := h.Call(t, "ListKeys", nil)
+	var newest apitest.Reply
 	for range access.MaxRejections {
-		newest = h.call(t, "ListKeys", nil)
+		newest = h.Call(t, "ListKeys", nil)
 	}
-	h.server.clock.problem.Store(nil)
-	h.explain(t, denial).has(t, params{"RefusedWith": forbidden})
-	h.explain(t, newest).has(t, params{"RefusedWith": protocol.CodeServiceUnavailableTemporary})
-	h.fails(t, protocol.CodeForbiddenResourceNotFound, "ExplainRefusal", params{"Request": oldest.text("RequestId")})
+	h.Server.SetClockProblem(nil)
+	h.Explain(t, denial).Has(t, params{"RefusedWith": apitest.Forbidden})
+	h.Explain(t, newest).Has(t, params{"RefusedWith": protocol.CodeServiceUnavailableTemporary})
+	h.Fails(t, protocol.CodeForbiddenResourceNotFound, "ExplainRefusal", params{"Request": oldest.Text("RequestId")})
 }

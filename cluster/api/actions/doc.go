@@ -35,11 +35,11 @@
 //     error codes go in cluster/protocol/errorkind and testdata/errors.json, and [ToAPIError] maps errors to them. A test must
 //     produce every declared code.
 //  5. Add new permissions to policycatalog/system_policies.go, and parameters worth recording to auditedParamNames.
-//  6. Add a valid request to the fixtures in package api, whose tests check every action's permissions, parameters,
+//  6. Add a valid request to the fixtures in api/tests/apitest. Tests then check every action's permissions, parameters,
 //     response and audit record. Call the action in .ci/sdk/go-classic and .ci/sdk/go-v3.
 //  7. For the command line, add a typed method to package kms, the subcommand, its entry in its package's Results, and
 //     a script in cmd/meridian/tests/e2e/testdata/script. Its dry run makes each write through kms.Client.CheckOnlyIf.
-//  8. Regenerate docs/api.md: go test ./cluster/api -run TestAPIPage -api.page
+//  8. Regenerate docs/api.md: go test ./cluster/api/tests/actions -run TestAPIPage -api.page
 //
 // A cryptographic action also has a rule in protocol.StateRuleOf, calls CheckKeyState, returns ErrDryRun before the work
 // of a dry run, and queues asymmetric work with RunAsymmetric, without blocking inside it.

@@ -65,6 +65,6 @@
 // Benchmarks in other packages measure parts of a call. Policies may add 5% to its CPU, and the lease check 3%. A small
 // call may allocate 12 times outside net/http, with a goal of 6, and policies and auditing may add no allocation.
 //
-//	go test -run '^$' -bench Policies -benchtime 1500x ./cluster/api
-//	go test -run '^$' -bench . -benchmem ./crypto ./store ./cluster/node ./cluster/api
+//	go test -run '^$' -bench Policies -benchtime 1500x ./cluster/api/tests/users
+//	go test -run '^$' -bench . -benchmem ./crypto ./store ./cluster/node ./cluster/api/...
 package measure

@@ -1,0 +1,11 @@
+package api_test
+
+import (
+	"testing"
+
+	"meridian/cluster/api/tests/apitest"
+)
+
+type params = apitest.Params
+
+func TestMain(m *testing.M) { apitest.Main(m, apitest.OtherSuite) }
