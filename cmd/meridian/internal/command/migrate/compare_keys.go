@@ -190,7 +190,7 @@ func (k *keyComparison) warnOfReplicas(ctx context.Context, old kms.Key) {
 // once before it writes anything. A stream cannot be read twice, so only the keys that --map names are compared
 // first, and the others as they appear. A resumed stream compares all keys as they appear, because an alias may name
 // another key by now.
-func (f *runFlags) compareKeys(ctx context.Context, c *cobra.Command, path string, input *rowInput, w *transfer) error {
+func (f *runFlags) compareKeys(ctx context.Context, c *cobra.Command, input *rowInput, w *transfer) error {
 	p := f.output.Printer(c)
 	sides := &f.method.regions
 	if err := f.keys.attach(ctx, p, sides, w); err != nil {
@@ -216,14 +216,13 @@ func (f *runFlags) compareKeys(ctx context.Context, c *cobra.Command, path strin
 		}
 		return nil
 	}
-	mayChangeKeys := len(f.method.mapping) > 0 || f.dir.key != "" || f.table.spec.To != "" || f.inFile() ||
-		f.program.given()
+	mayChangeKeys := len(f.method.mapping) > 0 || f.source.mayNameKeys()
 	if f.keys.acceptsLoss || !mayChangeKeys {
 		return nil
 	}
 	quiet := *p
 	quiet.Quiet = true // the run prints the same notices
-	rows, end, err := f.readRows(ctx, c, &quiet, path, sides)
+	rows, end, err := f.source.read(ctx, &quiet, sides)
 	if errors.Is(err, rowfile.ErrInputCorrupt) {
 		return clierr.Fail(clierr.ExitFailed, err)
 	}

@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"context"
 	"errors"
 	"os"
 	"path"
@@ -142,16 +141,6 @@ func (f *dirFlags) keepMeaningOfGlob(p *cliout.Printer, journalPath string) {
 	}
 }
 
-// findOmissions walks the directory, if there is one, and warns of the parts that a migration does not read.
-func (f *dirFlags) findOmissions(ctx context.Context, p *cliout.Printer) (rowdir.Omissions, error) {
-	if !f.given() {
-		return rowdir.Omissions{}, nil
-	}
-	omitted, err := rowdir.FindOmissions(ctx, rowdir.Config{Dir: f.dir, Glob: f.glob, LegacyGlob: f.legacyGlob})
-	f.warnOfOmissions(p, omitted)
-	return omitted, err
-}
-
 func (f *dirFlags) warnOfOmissions(p *cliout.Printer, omitted rowdir.Omissions) {
 	for _, place := range omitted.PassedOver {
 		p.WarnAlways("%s was not read: %s", filepath.Join(f.dir, place.Path), place.Reason)
@@ -168,6 +157,8 @@ func openDir(cfg rowdir.Config) (*rowdir.Dir, error) {
 	files := rowdir.New(cfg)
 	return files, files.Open()
 }
+
+func (f *dirFlags) describe() string { return f.dir + " (" + f.glob + ")" }
 
 // count adds the directory's files to the census.
 func (f *dirFlags) count(c *cobra.Command, p *cliout.Printer, census *censusView) error {

@@ -1,8 +1,9 @@
 package migrate
 
 import (
+	"cmp"
+	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"path/filepath"
 
@@ -11,29 +12,17 @@ import (
 	"meridian/cluster/migrate/rowdir"
 	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
-// openDirOfRun opens the directory that a run has changed in place.
-func openDirOfRun(h journal.Header, journalPath string, keepModTime bool) (*rowdir.Dir, error) {
-	// no shard option gives the zero Shard, which is all rows
-	shard, _ := migrate.ParseShard(h.Options[journal.OptionShard])
-	files, err := openDir(rowdir.Config{
-		Dir: h.Input, Glob: h.Options[journal.OptionGlob], Journal: journalPath, Shared: shard.Count > 1,
-		KeepModTime: keepModTime,
-	})
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
-			"%w: the journal records the directory as it was passed to the run, so run this command from "+
-				"the same working directory", err,
-		))
+// pairs compares two directories, or uses the undo log of an in-place run.
+func (s *dirSource) pairs(_ context.Context, _ *cliout.Printer, f *verifyFlags) (migrate.Pairs, func(), error) {
+	if f.out != "" {
+		if err := f.applyDirJournal(); err != nil {
+			return nil, nil, err
+		}
 	}
-	return files, err
-}
-
-// dirPairs returns the files before and after the run, and a function that closes them. It compares two directories, or
-// uses the undo log of an in-place run.
-func (f *verifyFlags) dirPairs() (migrate.Pairs, func(), error) {
-	cfg, err := f.dir.config("", "")
+	cfg, err := s.flags.config("", "")
 	if err != nil {
 		return nil, nil, err
 	}
@@ -93,4 +82,19 @@ func (f *verifyFlags) checkSameDir() (undoFile undo.File, err error) {
 	}
 	f.recorded = new(history.Last())
 	return undo.FileOf(f.journal, h, history), nil
+}
+
+// applyDirJournal takes the counts of a run from one directory to another from its journal, and its shard unless
+// --shard is set.
+func (f *verifyFlags) applyDirJournal() error {
+	header, history, err := journal.Read(f.journalPath())
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && !f.command.Flags().Changed("journal"):
+		return nil // the output may have come from another machine
+	case err != nil:
+		return journalError(f.journalPath(), err)
+	}
+	f.recorded = new(history.Last())
+	f.shard = cmp.Or(f.shard, header.Options[journal.OptionShard])
+	return nil
 }

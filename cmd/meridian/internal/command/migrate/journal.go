@@ -11,24 +11,6 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
-// checkJournal requires --journal for a table or a program, which has no output file to derive the journal's name from.
-func (f *runFlags) checkJournal() error {
-	switch {
-	case f.journal != "":
-		return nil
-	case f.table.given():
-		return clierr.UsageError(
-			"--journal FILE is required: FILE records the run's progress, and %s the old ciphertexts",
-			undo.Path("FILE"),
-		)
-	case f.program.given():
-		return clierr.UsageError(
-			"--exec requires --journal FILE, because there is no output file to name the journal after",
-		)
-	}
-	return nil
-}
-
 // readJournal reads the journal of a run that may be in progress. Its errors carry exit codes.
 func readJournal(path string) (journal.Header, journal.History, error) {
 	header, history, _, err := observeJournal(path, nil)

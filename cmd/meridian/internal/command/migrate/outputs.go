@@ -1,9 +1,7 @@
 package migrate
 
 import (
-	"cmp"
 	"errors"
-	"path/filepath"
 	"slices"
 
 	"meridian/cluster/migrate"
@@ -49,39 +47,7 @@ func (f *resultFlags) journalPath() string {
 // check rejects output flags that do not fit the source of the rows. It also sets the default journal for a directory,
 // and turns on row numbering in rows for --unordered.
 func (f *resultFlags) check(rows *sourceFlags) error {
-	return errors.Join(f.checkDir(&rows.dir), f.checkOrder(rows))
-}
-
-// setDefaultDirJournal places the journal next to the directory that the run writes, unless --journal is set.
-func (f *resultFlags) setDefaultDirJournal(dir *dirFlags) error {
-	if f.journal != "" {
-		return nil
-	}
-	abs, err := filepath.Abs(cmp.Or(f.out, dir.dir))
-	if err != nil {
-		return err
-	}
-	if filepath.Dir(abs) == abs {
-		return clierr.UsageError("--journal FILE is required: the journal cannot be stored next to %s", abs)
-	}
-	f.journal = abs + ".journal"
-	return nil
-}
-
-// checkDir validates and completes the output flags for a run over a directory.
-func (f *resultFlags) checkDir(dir *dirFlags) error {
-	if !dir.given() {
-		return nil
-	}
-	if f.toStdout() {
-		return clierr.UsageError(
-			"--out - cannot be combined with --dir; pass a directory, or omit --out to replace the files in place",
-		)
-	}
-	if f.out != "" {
-		f.out = filepath.Clean(f.out)
-	}
-	return f.setDefaultDirJournal(dir)
+	return errors.Join(rows.source.checkOutput(f), f.checkOrder(rows))
 }
 
 // checkOrder validates --unordered and turns on the numbering of rows that it needs.

@@ -27,17 +27,12 @@ var errPadding = errors.New(
 type rowOpener func() (rows rowfile.Format, end func() error, err error)
 
 // rereader returns a function that opens the run's rows once more, or nil if they come from a stream.
-func (f *runFlags) rereader(ctx context.Context, c *cobra.Command, path string, input *rowInput) rowOpener {
+func (f *runFlags) rereader(ctx context.Context, c *cobra.Command, input *rowInput) rowOpener {
 	if input.stop != nil {
 		return nil
 	}
 	return func() (rowfile.Format, func() error, error) {
-		if f.program.given() { // readRows would take the place of the run's program
-			e := f.program.started.Load().Again()
-			rows, err := e.Rows(ctx)
-			return rows, e.Close, err
-		}
-		return f.readRows(ctx, c, f.output.Printer(c), path, &f.method.regions)
+		return f.source.read(ctx, f.output.Printer(c), &f.method.regions)
 	}
 }
 

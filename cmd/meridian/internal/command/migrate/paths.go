@@ -66,23 +66,26 @@ func resolvePath(path string) (string, error) {
 	return filepath.Join(dir, filepath.Base(path)), err
 }
 
-// checkPaths checks that a run's files are distinct and writable.
-func (f *runFlags) checkPaths(input string) error {
-	if f.program.given() || f.table.given() {
-		input = ""
+// checkFiles checks that the files of a run are distinct and writable, where --out is a file or is not set.
+func (f *runFlags) checkFiles(input string) error {
+	if err := f.checkNames(input); err != nil {
+		return err
 	}
-	written := []namedFile{{"--journal", f.journalPath()}, {"--metrics-textfile", f.metrics.path}}
-	files := append([]namedFile{{"INPUT", input}, {"--out", f.out}}, written...)
+	return cmp.Or(f.checkOut(input), checkWritable(append([]namedFile{{"--out", f.out}}, f.records()...)))
+}
+
+// records returns the files in which a run records its progress.
+func (f *runFlags) records() []namedFile {
+	return []namedFile{{"--journal", f.journalPath()}, {"--metrics-textfile", f.metrics.path}}
+}
+
+// checkNames checks that a run's paths are distinct, and that it writes to no stream.
+func (f *runFlags) checkNames(input string) error {
+	files := append([]namedFile{{"INPUT", input}, {"--out", f.out}}, f.records()...)
 	if journalPath := f.journalPath(); journalPath != "" {
 		files = append(files, namedFile{"the undo file of --journal", undo.Path(journalPath)})
 	}
-	if err := cmp.Or(checkStored(files[1:]), checkDistinct(files)); err != nil {
-		return err
-	}
-	if f.dir.given() {
-		return cmp.Or(checkWritable(written), f.checkDirs(written))
-	}
-	return cmp.Or(f.checkOut(input), checkWritable(append([]namedFile{{"--out", f.out}}, written...)))
+	return cmp.Or(checkStored(files[1:]), checkDistinct(files))
 }
 
 // checkStored rejects an output that is a stream, because a run reads its files back and truncates them to a checkpoint.

@@ -2,7 +2,6 @@ package migrate
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -58,7 +57,7 @@ ciphertexts fit the column.
 Exits with code 7 if any row would fail.` + comparisonHelp + externalHelp,
 		Example: `  meridian migrate plan keys.jsonl --from cn-local-1 --to cn-local-2
   meridian migrate plan --dir keys --glob '*.dek' --from cn-local-1 --to cn-local-2 --list-bad`,
-		Args: f.args,
+		Args: f.chooseSource,
 		RunE: f.run,
 	}
 	f.method.addTo(c)
@@ -78,7 +77,7 @@ Exits with code 7 if any row would fail.` + comparisonHelp + externalHelp,
 
 // run implements "migrate plan": it reads the rows and prints what a run would do with them. It fails with
 // ExitFailedRows if any row would fail.
-func (f *planFlags) run(c *cobra.Command, args []string) error {
+func (f *planFlags) run(c *cobra.Command, _ []string) error {
 	f.dropUnusedColumns(&f.method.regions)
 	if err := errors.Join(f.check(c), f.method.check(false), f.method.checkNewContexts(c), f.output.Check(c)); err != nil {
 		return err
@@ -98,12 +97,18 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 	if err := f.keys.attach(ctx, p, &f.method.regions, transfer); err != nil {
 		return err
 	}
-	rows, end, err := f.openRows(ctx, c, args, transfer)
+	rows, end, err := f.source.read(ctx, p, &f.method.regions)
 	if err != nil {
 		return err
 	}
 	defer end()
-	planned, isTable := rows.(plannedRows)
+	planned, isTable := rows.(tableRows)
+	if isTable {
+		if err := planned.checkForRun(p); err != nil {
+			return err
+		}
+		rows = plannedRows{planned, transfer}
+	}
 	rows = f.unique(rows, migrate.Shard{})
 	if u, ok := rows.(*migrate.Unique); ok {
 		defer u.Close()
@@ -134,11 +139,8 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 	if isTable && plan.RowsToMove() > 0 {
 		plan.TakeAtLeast(planned.table.EstimateRun(ctx, plan.RowsToMove()))
 	}
-	v := planView{
-		Input: cmp.Or(f.input(args), f.table.spec.Table), Method: transfer.name, Plan: *plan,
-		from: f.method.regions.from,
-	}
-	v.Omissions, err = f.dir.findOmissions(ctx, p)
+	v := planView{Input: f.source.name(), Method: transfer.name, Plan: *plan, from: f.method.regions.from}
+	v.Omissions, err = f.source.findOmissions(ctx, p)
 	if err != nil {
 		return err
 	}
@@ -161,60 +163,6 @@ func (v planView) failure() error {
 		err = fmt.Errorf("%w; %s", err, external.EnvelopeAdvice)
 	}
 	return clierr.Fail(clierr.ExitFailedRows, err)
-}
-
-// openRows opens the rows to plan. The caller must call end after reading them.
-func (f *planFlags) openRows(
-	ctx context.Context, c *cobra.Command, args []string, w *transfer,
-) (rows rowfile.Format, end func() error, err error) {
-	if f.table.given() {
-		return f.table.openForPlan(ctx, f.output.Printer(c), w)
-	}
-	return f.readRows(ctx, c, f.output.Printer(c), f.input(args), &f.method.regions)
-}
-
-// readRows opens the rows for reading only. The caller must call end after reading them.
-func (f *sourceFlags) readRows(
-	ctx context.Context, c *cobra.Command, p *cliout.Printer, path string, sides *regionFlags,
-) (rows rowfile.Format, end func() error, err error) {
-	if f.table.given() {
-		t, err := f.table.open(ctx, p)
-		return tableRows{ctx, t}, closer(t), err
-	}
-	if f.program.given() {
-		e, err := f.program.newStore(c, p, f.columns, sides)
-		if err != nil {
-			return nil, nil, err
-		}
-		rows, err := e.Rows(ctx)
-		return rows, e.Close, err
-	}
-	if f.dir.given() {
-		return f.openDir(ctx)
-	}
-	input, err := openInput(ctx, c, path)
-	if err != nil {
-		return nil, nil, err
-	}
-	rows, err = f.rows(path, input)
-	if err != nil {
-		_ = input.Close() // opened read-only
-		return nil, nil, openError(ctx, "input", err)
-	}
-	return rows, input.Close, nil
-}
-
-// openDir is readRows for a directory.
-func (f *sourceFlags) openDir(ctx context.Context) (rows rowfile.Format, end func() error, err error) {
-	cfg, err := f.dir.config("", "")
-	if err != nil {
-		return nil, nil, err
-	}
-	dir, err := openDir(cfg)
-	if err != nil {
-		return nil, nil, clierr.UsageError("--dir: %w", err)
-	}
-	return dir.Rows(ctx), dir.Close, nil
 }
 
 // table prints the plan for a human reader: the totals, a table of the rows by source key and version, the failures and

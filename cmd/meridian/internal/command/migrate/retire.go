@@ -71,6 +71,7 @@ type retireFlags struct {
 	table      tableFlags
 	version    string
 	census     []string
+	places     []censusPlace // set by choosePlaces
 	tags       []string
 	unreadable bool
 	allowInUse bool
@@ -160,12 +161,13 @@ so check any others with --dry-run first.`,
 
 // checkFlags validates the flags that do not depend on the keys.
 func (f *retireFlags) checkFlags(c *cobra.Command) error {
+	placesErr := f.choosePlaces(c)
 	switch {
 	case f.version == "" && c.Flags().Changed("version"): // an unset variable must not delete the key
 		return clierr.UsageError(
 			"--version is empty: give the id of the version to retire, or its number (1 is the oldest)",
 		)
-	case len(f.census) == 0 && !f.dir.given() && !f.table.given():
+	case len(f.census) == 0 && len(f.places) == 0:
 		return clierr.UsageError(
 			"specify where the ciphertexts are stored: files with --census FILE, a directory with " +
 				"--dir, or a table with --db",
@@ -177,7 +179,7 @@ func (f *retireFlags) checkFlags(c *cobra.Command) error {
 	case f.Yes && f.Reason == "":
 		return clierr.UsageError("--yes needs --reason TEXT")
 	}
-	return errors.Join(f.rows.check(), f.checkDir(c), f.table.check(c))
+	return errors.Join(f.rows.check(), placesErr)
 }
 
 // retire checks by a census that nothing needs a key or a version. It then prints the statement, after scheduling the
@@ -273,14 +275,6 @@ func (f *retireFlags) findVersion(k kms.Key, versions []kms.KeyVersion) (*retire
 		"key %s has no version %s; list its %d version(s) with: meridian key versions %s", k.ID, f.version,
 		len(versions), k.ID,
 	))
-}
-
-// checkDir validates the directory flags.
-func (f *retireFlags) checkDir(c *cobra.Command) error {
-	if !f.dir.given() {
-		return checkNoDirFlags(c)
-	}
-	return f.dir.checkDir()
 }
 
 // deleteRetired asks for confirmation, schedules the deletion of the key, and prints the statement.

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -13,6 +14,25 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 )
+
+// censusPlace is a directory or a table. Unlike a migration, a retirement may read both, and files too.
+type censusPlace interface {
+	count(c *cobra.Command, p *cliout.Printer, census *censusView) error
+	describe() string // for the statement
+}
+
+// choosePlaces sets f.places, and validates their flags.
+func (f *retireFlags) choosePlaces(c *cobra.Command) error {
+	dirErr := checkNoDirFlags(c)
+	if f.dir.given() {
+		f.places = append(f.places, &f.dir)
+		dirErr = f.dir.checkDir()
+	}
+	if f.table.given() {
+		f.places = append(f.places, &f.table)
+	}
+	return errors.Join(dirErr, f.table.check(c))
+}
 
 // count runs the census over all sources and adds the totals to r and the others. It prints the unknown rows, even
 // with --quiet.
@@ -33,30 +53,16 @@ func (f *retireFlags) count(c *cobra.Command, p *cliout.Printer, r *retirement, 
 		}
 		add(&census, path)
 	}
-	if f.dir.given() {
+	for _, place := range f.places {
 		var census censusView
-		if err := f.dir.count(c, p, &census); err != nil {
+		if err := place.count(c, p, &census); err != nil {
 			return err
 		}
-		r.Omissions = census.Omissions
-		source := fmt.Sprintf("%s (%s)", f.dir.dir, f.dir.glob)
-		r.Census = append(r.Census, source)
+		r.Unmatched += census.Unmatched
+		r.PassedOver = append(r.PassedOver, census.PassedOver...)
+		r.Census = append(r.Census, place.describe())
 		r.hasNonFiles = true
-		add(&census, source)
-	}
-	if f.table.given() {
-		var census censusView
-		if err := f.table.count(c, p, &census); err != nil {
-			return err
-		}
-		source := "table " + f.table.spec.Table
-		if f.table.spec.Where != "" {
-			source += " where " + f.table.spec.Where
-		}
-		source += " (only column " + f.table.spec.Blob + ")"
-		r.Census = append(r.Census, source)
-		r.hasNonFiles = true
-		add(&census, source)
+		add(&census, place.describe())
 	}
 	if len(r.Unknown) > 0 && f.unreadable {
 		fmt.Fprintln(p.Err, "--allow-unreadable passes over these, which may need the key:")

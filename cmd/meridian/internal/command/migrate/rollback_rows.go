@@ -9,10 +9,8 @@ import (
 	"meridian/cluster/migrate/external"
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/remote"
-	"meridian/cluster/migrate/rowdir"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/migrate/undo"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
@@ -20,10 +18,10 @@ import (
 // oldRows returns the rows that the rollback or redo would write. They are opened only when they are read, so that a
 // command that decrypts nothing does not need their contexts.
 func (f *rollbackFlags) oldRows(
-	ctx context.Context, p *cliout.Printer, h journal.Header, undoLog undo.File, to undo.Restorer,
+	ctx context.Context, p *cliout.Printer, changed changedStore, undoLog undo.File, to undo.Restorer,
 ) remote.OldRows {
 	return func(do func([]*rowfile.Row) error) error {
-		store, end, err := f.openWithContexts(ctx, p, h)
+		store, end, err := changed.openWithContexts(ctx, p)
 		if err != nil {
 			return err
 		}
@@ -34,7 +32,7 @@ func (f *rollbackFlags) oldRows(
 		}
 		defer pairs.Close()
 		screen := to
-		if journal.IsTableRun(h) { // a table has no unreadable rows, and a second read would cost round trips
+		if _, isTable := changed.(changedTable); isTable { // a table has no unreadable rows, and a second read would cost round trips
 			screen = nil
 		}
 		checked := 0
@@ -48,33 +46,6 @@ func (f *rollbackFlags) oldRows(
 			return do(rows)
 		}))
 	}
-}
-
-// changedStore is a table or directory that a run has changed in place.
-type changedStore interface {
-	Pairs(undo.File) (*undo.Pairs, error)
-}
-
-// openWithContexts opens the run's table or directory to read the rows' encryption contexts. The caller must call end.
-func (f *rollbackFlags) openWithContexts(
-	ctx context.Context, p *cliout.Printer, h journal.Header,
-) (store changedStore, end func() error, err error) {
-	if journal.IsTableRun(h) {
-		flags := tableFlags{db: f.table.db, constants: f.context}
-		if err := flags.applyHeader(h); err != nil {
-			return nil, nil, err
-		}
-		flags.spec.Where = "" // the undo log says which rows the run has changed
-		flags.spec.To = ""
-		t, err := flags.open(ctx, p)
-		return t, closer(t), err
-	}
-	constants, err := cli.ParseContext(f.context)
-	if err != nil {
-		return nil, nil, err
-	}
-	dir, err := openDir(rowdir.Config{Dir: h.Input, Glob: h.Options[journal.OptionGlob], Context: constants})
-	return dir, dir.Close, err
 }
 
 // contextAdvice returns "" if --context is that of the run. The journal has only the hashes of its values.

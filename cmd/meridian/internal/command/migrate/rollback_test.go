@@ -39,21 +39,28 @@ func TestRollbackFindsItsTargetInTheJournal(t *testing.T) {
 		{"a table without its database", journal.Header{Input: "data_keys", Options: table}, "--db URL is required to roll back a table"},
 	} {
 		f := &rollbackFlags{}
-		_, _, err := f.openRestorer(t.Context(), nil, c.header, undo.File{})
+		_, err := f.chooseStore(c.header)
 		if clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), c.wantErr) {
-			t.Errorf("%s: openRestorer() returned %v; want a usage error that contains %q",
+			t.Errorf("%s: chooseStore() returned %v; want a usage error that contains %q",
 				c.what, err, c.wantErr)
 		}
 	}
 	f := &rollbackFlags{}
-	to, end, err := f.openRestorer(t.Context(), nil, journal.Header{Input: t.TempDir(), Options: dirOptions}, undo.File{})
+	open := func(dir string) (undo.Restorer, func() error, error) {
+		store, err := f.chooseStore(journal.Header{Input: dir, Options: dirOptions})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return store.openRestorer(t.Context(), nil, undo.File{})
+	}
+	to, end, err := open(t.TempDir())
 	if _, ok := to.(*rowdir.Dir); !ok || err != nil {
 		t.Fatalf("a directory in place: got %T, %v; want a *rowdir.Dir", to, err)
 	}
 	if err := end(); err != nil {
 		t.Error(err)
 	}
-	_, _, err = f.openRestorer(t.Context(), nil, journal.Header{Input: t.TempDir() + "/none", Options: dirOptions}, undo.File{})
+	_, _, err = open(t.TempDir() + "/none")
 	if clierr.ExitCode(err) != clierr.ExitNotFound {
 		t.Errorf("a missing directory: got %v, want the exit code for not found", err)
 	}

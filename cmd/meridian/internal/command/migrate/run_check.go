@@ -12,22 +12,6 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
-// countRestOfProgram has the program print its rows once more, and counts those that still need the source. The count
-// does not decide the exit code, because a program may write the moved rows to another place than it reads from.
-func (f *runFlags) countRestOfProgram(ctx context.Context, p *cliout.Printer, cfg migrate.Config) {
-	e := f.program.again()
-	rows, err := e.Rows(ctx)
-	var check migrate.Check
-	if err == nil {
-		check.NeedSource, err = cfg.CountNeedSource.CountAll(ctx, rows.Next, cfg.Shard)
-	}
-	if err := errors.Join(err, e.Close()); err != nil {
-		p.WarnAlways("The rows that still need the source were not counted: %v", err)
-		return
-	}
-	f.checked = &check
-}
-
 // countOutdated finds a rotation during a run that does not read its rows back, or between two of its starts.
 func (f *runFlags) countOutdated(ctx context.Context, p *cliout.Printer, method *remote.ReEncrypt) {
 	if f.toStdout() { // there is no journal
@@ -66,7 +50,7 @@ func (f *runFlags) reportRest(p *cliout.Printer) error {
 	if f.table.spec.Where != "" || f.shard != "" {
 		rest += ". Rows outside --where and --shard were not counted"
 	}
-	if f.table.given() || f.dir.given() && f.out == "" {
+	if f.source.hasUndoLog(f.out) {
 		return clierr.Fail(clierr.ExitFailedRows, errors.New(rest))
 	}
 	p.WarnAlways("%s", rest)

@@ -231,23 +231,6 @@ func tableError(err error) error {
 	return err
 }
 
-// openForPlan opens the table for reading, and checks that a run could write it. Rows whose new ciphertext would not
-// fit the column are invalid. The caller must call end.
-func (f *tableFlags) openForPlan(
-	ctx context.Context, p *cliout.Printer, w *transfer,
-) (rows rowfile.Format, end func() error, err error) {
-	t, err := f.open(ctx, p)
-	if err != nil {
-		return nil, nil, err
-	}
-	if err := cmp.Or(t.CheckWritable(ctx), t.CheckKeepsColumns()); err != nil {
-		t.Close()
-		return nil, nil, tableError(err)
-	}
-	warnOfOtherRows(p, t)
-	return plannedRows{tableRows{ctx, t}, w}, closer(t), nil
-}
-
 // closer adapts [table.Table.Close] to the functions that close the other sources of rows.
 func closer(t *table.Table) func() error {
 	return func() error {
@@ -270,6 +253,14 @@ func warnOfOtherRows(p *cliout.Printer, t *table.Table) {
 				"meridian key census counts them.",
 		)
 	}
+}
+
+func (f *tableFlags) describe() string {
+	text := "table " + f.spec.Table
+	if f.spec.Where != "" {
+		text += " where " + f.spec.Where
+	}
+	return text + " (only column " + f.spec.Blob + ")"
 }
 
 // count adds the table's rows to the census, including those of its history and its children.
@@ -309,6 +300,15 @@ func (r tableRows) Offset() int64 { return 0 }
 
 // AppendRow appends nothing, because a table has no output file.
 func (r tableRows) AppendRow(dst []byte, _ *rowfile.Row, _ *rowfile.Outcome) []byte { return dst }
+
+// checkForRun checks that a run could write the table, and warns of the rows that it would not move.
+func (r tableRows) checkForRun(p *cliout.Printer) error {
+	if err := cmp.Or(r.table.CheckWritable(r.ctx), r.table.CheckKeepsColumns()); err != nil {
+		return tableError(err)
+	}
+	warnOfOtherRows(p, r.table)
+	return nil
+}
 
 // plannedRows rejects the rows of a table whose new ciphertext would not fit the column.
 type plannedRows struct {

@@ -2,11 +2,9 @@ package migrate
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strings"
 
-	"meridian/cluster/migrate"
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/table"
 	"meridian/cluster/migrate/undo"
@@ -45,18 +43,13 @@ func (f *tableFlags) recorded() []recordedFlag {
 	}
 }
 
-// tableHeader returns the journal header that identifies a run over a table.
-func (f *runFlags) tableHeader(name, order string, t *transfer) journal.Header {
-	options := maps.Clone(t.options)
-	for _, n := range f.table.recorded() {
+// record adds the table's flags, and the order in which a run reads its rows, to the options of a journal's header.
+func (f *tableFlags) record(options map[string]string, order string) {
+	for _, n := range f.recorded() {
 		options[n.option] = n.value
 	}
-	options[journal.OptionContext] = journal.RedactValues(f.table.constants)
+	options[journal.OptionContext] = journal.RedactValues(f.constants)
 	options["order of keys"] = order
-	options[journal.OptionShard] = f.shard
-	return journal.Header{
-		Method: t.name, From: f.method.regions.from, To: f.method.regions.to, Input: name, Options: options,
-	}
 }
 
 // applyHeader takes the table and its columns from a journal's header, and rejects flags that contradict it.
@@ -99,63 +92,4 @@ func (f *tableFlags) openOfRun(
 		p.Warn("The run began on %s, and its rows are now in %s.", undoLog.Input, t.Name())
 	}
 	return t, nil
-}
-
-// openTable opens the table of a run, or returns nil without --db. name is the table's name for the journal, which
-// stays the same when the database moves.
-func (f *runFlags) openTable(ctx context.Context, p *cliout.Printer) (t *table.Table, name string, err error) {
-	if !f.table.given() {
-		return nil, "", nil
-	}
-	header, history, err := journal.Read(f.journal)
-	if err == nil && !f.restart && header.Options["table"] == f.table.spec.Table {
-		want := table.EvidenceIfLogged
-		if len(history.Checkpoints) > 0 { // the run might otherwise skip the first rows of another table
-			want = table.EvidenceAlways
-		}
-		t, err = f.table.openOfRun(ctx, p, undo.FileOf(f.journal, header, history), want)
-		name = header.Input
-	} else { // the run itself reports a journal that is corrupt or belongs to another run
-		t, err = f.table.open(ctx, p)
-	}
-	if err != nil {
-		return nil, "", err
-	}
-	if name == "" {
-		name = t.Name()
-	}
-	warnOfOtherRows(p, t)
-	return t, name, nil
-}
-
-// tablePairs returns the rows that a run has changed according to its undo log, and a function that closes them. It
-// also sets f.recorded from the journal.
-func (f *verifyFlags) tablePairs(ctx context.Context, p *cliout.Printer) (migrate.Pairs, func(), error) {
-	header, history, err := readJournal(f.journal)
-	if err != nil {
-		return nil, nil, err
-	}
-	f.recorded = new(history.Last())
-	if err := f.table.applyHeader(header); err != nil {
-		return nil, nil, err
-	}
-	if recorded := header.Options[journal.OptionContext]; recorded != journal.RedactValues(f.table.constants) {
-		return nil, nil, clierr.UsageError("pass the same --context as for the run, which used %q", recorded)
-	}
-	undoLog := undo.FileOf(f.journal, header, history)
-	f.table.spec.Where = "" // the undo log says which rows the run has changed
-	t, err := f.table.openOfRun(ctx, p, undoLog, table.EvidenceIfLogged)
-	if err != nil {
-		return nil, nil, err
-	}
-	pairs, err := t.Pairs(undoLog)
-	if err != nil {
-		t.Close()
-		return nil, nil, err
-	}
-	end := func() {
-		_ = pairs.Close() // only used for reading
-		t.Close()
-	}
-	return pairs, end, nil
 }

@@ -26,7 +26,8 @@ func TestTableHeader(t *testing.T) {
 	f := &runFlags{}
 	f.table.spec.Table = "keys"
 	method := &transfer{name: "native", options: map[string]string{"map": "* => *"}}
-	h := f.tableHeader("postgres://host/db keys", "text in collation C", method)
+	h := f.header(method)
+	f.table.record(h.Options, "text in collation C")
 	if h.Options["order of keys"] != "text in collation C" || h.Options["map"] != "* => *" {
 		t.Errorf("the options are %v, want the order of the keys and the mapping", h.Options)
 	}
@@ -42,7 +43,8 @@ func TestTableFlagsMustMatchTheJournal(t *testing.T) {
 		key: []string{"tenant", "id"}, entries: []string{"row=id", "a,b=tenant"},
 		spec: table.Spec{Table: "keys", Blob: "wrapped", Where: "id > 1"},
 	}
-	h := (&runFlags{sourceFlags: sourceFlags{table: ran}}).tableHeader("keys of db", "", &transfer{options: map[string]string{}})
+	h := journal.Header{Input: "keys of db", Options: map[string]string{}}
+	ran.record(h.Options, "")
 	want := table.Spec{
 		Table: "keys", Key: "tenant,id", Blob: "wrapped", Where: "id > 1",
 		Entries: []table.ContextEntry{{Name: "a,b", Column: "tenant"}, {Name: "row", Column: "id"}},
