@@ -11,6 +11,8 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
+
+	"meridian/cluster/base/reader"
 )
 
 // Compression is the compression format of a file.
@@ -48,7 +50,7 @@ var magic = map[Compression][]byte{Gzip: {0x1f, 0x8b}, Zstd: {0x28, 0xb5, 0x2f, 
 func Decompress(r io.Reader, name string) io.Reader {
 	named, _ := CompressionOf(name)
 	u := &decompressor{compression: named}
-	u.raw.input = r
+	u.raw.Input = r
 	u.buffer = bufio.NewReaderSize(&u.raw, 64<<10)
 	return u
 }
@@ -78,18 +80,18 @@ var ErrExpansion = fmt.Errorf("it expands more than %d times", MaxExpansion)
 
 // DecompressBounded is Decompress for a file that the user has not named, and that must not take unlimited time.
 func DecompressBounded(r io.Reader) io.Reader {
-	input := &countingReader{input: r}
-	return &boundedExpansion{input: input, content: countingReader{input: Decompress(input, "")}}
+	input := &reader.Counting{Input: r}
+	return &boundedExpansion{input: input, content: reader.Counting{Input: Decompress(input, "")}}
 }
 
 type boundedExpansion struct {
-	input   *countingReader
-	content countingReader
+	input   *reader.Counting
+	content reader.Counting
 }
 
 func (b *boundedExpansion) Read(p []byte) (int, error) {
 	n, err := b.content.Read(p)
-	if b.content.read > ExpansionAllowance+MaxExpansion*b.input.read {
+	if b.content.Bytes.Load() > ExpansionAllowance+MaxExpansion*b.input.Bytes.Load() {
 		return n, ErrExpansion
 	}
 	return n, err
@@ -98,26 +100,10 @@ func (b *boundedExpansion) Read(p []byte) (int, error) {
 // decompressor is the reader that Decompress returns.
 type decompressor struct {
 	compression Compression
-	raw         countingReader
+	raw         reader.Counting
 	buffer      *bufio.Reader
 	decoded     io.Reader // nil until the first Read
 	err         error     // sticky
-}
-
-// countingReader counts the bytes read and remembers the last error other than io.EOF.
-type countingReader struct {
-	input io.Reader
-	read  int64
-	err   error
-}
-
-func (c *countingReader) Read(p []byte) (int, error) {
-	n, err := c.input.Read(p)
-	c.read += int64(n)
-	if err != nil && err != io.EOF {
-		c.err = err
-	}
-	return n, err
 }
 
 // Read returns decompressed data, and opens the decoder on the first call. After an error or EOF, every later call
@@ -171,12 +157,12 @@ func (u *decompressor) open() (err error) {
 // explain turns a decoder's error into [ErrInputCorrupt] with the offset. Errors of the underlying reader pass through.
 func (u *decompressor) explain(err error) error {
 	switch {
-	case u.raw.err != nil:
-		return u.raw.err
+	case u.raw.Err != nil:
+		return u.raw.Err
 	case errors.Is(err, ErrNoText):
 		return err
 	}
-	at := u.raw.read - int64(u.buffer.Buffered())
+	at := u.raw.Bytes.Load() - int64(u.buffer.Buffered())
 	switch {
 	case errors.Is(err, zstd.ErrWindowSizeExceeded), errors.Is(err, zstd.ErrDecoderSizeExceeded):
 		return fmt.Errorf(

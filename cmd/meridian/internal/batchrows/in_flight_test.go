@@ -75,7 +75,7 @@ func TestFailedRequestEndsTheOutputBeforeItsRows(t *testing.T) {
 		if b.LastLine() != firstFailed-1 {
 			t.Errorf("the output ends after line %d, want %d", b.LastLine(), firstFailed-1)
 		}
-		if read := b.bytesRead.Load(); read >= int64(len(text)) {
+		if read := b.input.Bytes.Load(); read >= int64(len(text)) {
 			t.Errorf("the run read all %d bytes, want only a part", read)
 		}
 		for i, result := range results {

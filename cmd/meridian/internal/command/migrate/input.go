@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/base/reader"
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
@@ -88,7 +89,7 @@ func openRowFile(ctx context.Context, path string) (*rowInput, error) {
 // goroutine starts reading r at once.
 func (in *rowInput) setInterruptible(ctx context.Context, r io.Reader) {
 	ctx, in.stop = context.WithCancel(ctx)
-	in.source = newInterruptibleReader(ctx, r)
+	in.source = reader.Interruptible(ctx, r)
 }
 
 // openInterruptible opens a file but gives up when ctx is done, since opening a FIFO blocks until it has a writer. The
@@ -134,16 +135,4 @@ func (in *rowInput) Close() error {
 		return nil
 	}
 	return in.file.Close()
-}
-
-// newInterruptibleReader returns a reader of r that fails when ctx is done. A goroutine starts reading r at once. A
-// blocked read of r cannot be canceled, so the goroutine is then abandoned; the process is about to exit.
-func newInterruptibleReader(ctx context.Context, r io.Reader) io.Reader {
-	from, to := io.Pipe()
-	context.AfterFunc(ctx, func() { _ = to.CloseWithError(ctx.Err()) }) // never fails
-	go func() {
-		_, err := io.Copy(to, r)
-		_ = to.CloseWithError(err) // never fails
-	}()
-	return from
 }
