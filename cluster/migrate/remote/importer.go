@@ -46,11 +46,7 @@ func (t nativeTransport) params(side, region string) map[string]string {
 // fetchTransportKey calls GetTransportKey and checks that the region has the configured id, if it reports one. It
 // returns [ErrNotMeridian] if the region lacks the action. params may be nil.
 func fetchTransportKey(ctx context.Context, r *Region, params map[string]string) (nativeTransport, error) {
-	var k struct {
-		TransportKeyVersion uint32
-		PublicKey           []byte
-		RegionId            string
-	}
+	var k client.GetTransportKeyResponse
 	err := r.CallExtension(ctx, protocol.ActionGetTransportKey, params, &k)
 	apiErr, ok := errors.AsType[*client.Error](err)
 	if ok && (apiErr.Code == protocol.CodeInvalidVersion || apiErr.Code == protocol.CodeInvalidActionNotFound) {
@@ -59,9 +55,9 @@ func fetchTransportKey(ctx context.Context, r *Region, params map[string]string)
 	if err != nil {
 		return nativeTransport{}, err
 	}
-	if k.RegionId != "" && k.RegionId != r.ID { // older releases omit RegionId
+	if k.RegionID != "" && k.RegionID != r.ID { // older releases omit RegionId
 		return nativeTransport{}, fmt.Errorf(
-			"%w: the endpoints of %s respond as %s; fix the regions file", ErrAnotherRegion, r.ID, k.RegionId,
+			"%w: the endpoints of %s respond as %s; fix the regions file", ErrAnotherRegion, r.ID, k.RegionID,
 		)
 	}
 	public, err := crypto.ParseTransportPublic(k.PublicKey)

@@ -73,10 +73,7 @@ func encryptParams(row *rowfile.Row, target string, plaintext string) map[string
 func (p *Plaintext) wrapKey(
 	ctx context.Context, row *rowfile.Row, target string, o exportedKey,
 ) (wrappedKey, *rowfile.RowError, error) {
-	var resp struct {
-		CiphertextBlob      []byte
-		KeyId, KeyVersionId string
-	}
+	var resp client.EncryptResponse
 	err := p.to.callSecret(
 		ctx, protocol.ActionEncrypt, encryptParams(row, target, client.Plaintext(o.plaintext).Param()), &resp,
 	)
@@ -86,7 +83,7 @@ func (p *Plaintext) wrapKey(
 	if len(resp.CiphertextBlob) == 0 {
 		return wrappedKey{}, nil, fmt.Errorf("%s: Encrypt returned no ciphertext", p.to.ID)
 	}
-	return wrappedKey{blob: resp.CiphertextBlob, key: resp.KeyId, version: resp.KeyVersionId}, nil, nil
+	return wrappedKey{blob: resp.CiphertextBlob, key: resp.KeyID, version: resp.KeyVersionID}, nil, nil
 }
 
 // callSecret is like Call for a request that contains a plaintext. A failure response might echo the plaintext, so only

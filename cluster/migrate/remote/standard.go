@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 
+	"meridian/cluster/api/client"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/protocol"
 )
@@ -50,13 +51,13 @@ func FindTransport(ctx context.Context, to *Region, name string) (Transport, err
 		return Transport{}, fmt.Errorf("key %s of %s has no version", k.ID, to.ID)
 	}
 	t := Transport{Key: k.ID, Version: listed.KeyVersions.KeyVersion[0].KeyVersionId}
-	var found struct{ PublicKey string }
+	var found client.GetPublicKeyResponse
 	if err := to.Call(
 		ctx, protocol.ActionGetPublicKey, map[string]string{"KeyId": t.Key, "KeyVersionId": t.Version}, &found,
 	); err != nil {
 		return Transport{}, err
 	}
-	block, _ := pem.Decode([]byte(found.PublicKey))
+	block, _ := pem.Decode([]byte(found.PEM))
 	if block == nil {
 		return Transport{}, fmt.Errorf("the public key of %s in %s is not PEM", k.ID, to.ID)
 	}
