@@ -56,7 +56,7 @@ type Layout struct {
 
 	hosts    []string // Options.Hosts of this run
 	aws      bool     // Options.AWS of this run
-	reserved reservations
+	reserved Reservations
 	lock     *disk.LockedFile // the locked directory
 }
 
@@ -223,7 +223,7 @@ func (l *Layout) checkMatches(o Options) error {
 
 // newLayout chooses the names and ports of new regions.
 func newLayout(o Options) (*Layout, error) {
-	ports, reserved, err := choosePorts(o.Port, 4*o.Regions*o.Nodes)
+	ports, reserved, err := ChoosePorts(o.Port, 4*o.Regions*o.Nodes)
 	if err != nil {
 		return nil, err
 	}

@@ -136,7 +136,7 @@ func TestChoosePortsNamesThePortThatIsInUse(t *testing.T) {
 		}
 		defer taken.Close()
 		port := taken.Addr().(*net.TCPAddr).Port
-		_, _, err = choosePorts(port-1, 4)
+		_, _, err = ChoosePorts(port-1, 4)
 		if named(err, port) {
 			break
 		}
@@ -144,14 +144,14 @@ func TestChoosePortsNamesThePortThatIsInUse(t *testing.T) {
 			t.Fatalf("error is %v, want one that names port %d", err, port)
 		}
 	}
-	if _, _, err := choosePorts(65534, 4); err == nil {
+	if _, _, err := ChoosePorts(65534, 4); err == nil {
 		t.Error("ports beyond 65535 were chosen")
 	}
 }
 
 // A chosen port is reserved by binding the UDP port of the same number, so a second UDP bind must fail.
 func TestChosenPortsAreDistinctAndReserved(t *testing.T) {
-	ports, reserved, err := choosePorts(0, 24)
+	ports, reserved, err := ChoosePorts(0, 24)
 	if err != nil {
 		t.Fatal(err)
 	}

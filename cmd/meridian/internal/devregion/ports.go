@@ -15,25 +15,26 @@ const (
 	highestFreePort = 32_000
 )
 
-// reservations keeps choosePorts, in any process, from choosing the same TCP ports again, by holding the UDP ports with
+// Reservations keeps ChoosePorts, in any process, from choosing the same TCP ports again, by holding the UDP ports with
 // the same numbers. A TCP port alone would look free while its node is down or not ready.
-type reservations []net.PacketConn
+type Reservations []net.PacketConn
 
-func (r reservations) Close() {
+// Close releases the ports.
+func (r Reservations) Close() {
 	for _, held := range r {
 		_ = held.Close() // nothing was written to it
 	}
 }
 
-// choosePorts returns n free loopback ports: consecutive ones starting at first or, if first is 0, random ones together
+// ChoosePorts returns n free loopback ports: consecutive ones starting at first or, if first is 0, random ones together
 // with their reservations.
-func choosePorts(first, n int) ([]int, reservations, error) {
+func ChoosePorts(first, n int) ([]int, Reservations, error) {
 	if first != 0 {
 		ports, err := consecutivePorts(first, n)
 		return ports, nil, err
 	}
 	var ports []int
-	var reserved reservations
+	var reserved Reservations
 	for range 200 * n {
 		port := lowestFreePort + rand.IntN(highestFreePort-lowestFreePort)
 		held, err := net.ListenPacket("udp", loopback(port))

@@ -84,6 +84,11 @@ type Process struct {
 
 // Start starts the server of a node and does not wait until it is ready. Its output is appended to the node's log file.
 func (l *Launcher) Start(n *Node) (*Process, error) {
+	return l.StartCommand(n, append([]string{l.Binary, "server", "--config", n.ConfigFile}, l.Args...))
+}
+
+// StartCommand is like Start for another command line, such as a join, or a server under a tracer.
+func (l *Launcher) StartCommand(n *Node, line []string) (*Process, error) {
 	if err := l.setUp(); err != nil {
 		return nil, err
 	}
@@ -93,7 +98,7 @@ func (l *Launcher) Start(n *Node) (*Process, error) {
 	}
 	defer logFile.Close() // the process has its own copy
 
-	cmd := exec.Command(l.Binary, append([]string{"server", "--config", n.ConfigFile}, l.Args...)...)
+	cmd := exec.Command(line[0], line[1:]...)
 	cmd.Stdout = logFile
 	cmd.Stderr = logFile
 	cmd.ExtraFiles = []*os.File{l.pipeReader}

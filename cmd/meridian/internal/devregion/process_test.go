@@ -65,7 +65,7 @@ func playLauncher() {
 // fakeNode returns a node whose configuration file contains only its ops address.
 func fakeNode(t *testing.T, name string) *Node {
 	t.Helper()
-	ports, reserved, err := choosePorts(0, 1)
+	ports, reserved, err := ChoosePorts(0, 1)
 	if err != nil {
 		t.Fatal(err)
 	}

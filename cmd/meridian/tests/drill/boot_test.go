@@ -4,16 +4,12 @@ package drill
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/base/wait"
-	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/cmd/meridian/tests/harness"
 )
@@ -27,7 +23,7 @@ func TestBootAfterRevocations(t *testing.T) {
 		t.Run(fmt.Sprint(running, " nodes"), func(t *testing.T) {
 			d := startPaired(t)
 			targets := d.addTargetsFor(d.east)
-			d.west.waitForVoters()
+			d.west.WaitForVoters()
 			d.lose(d.west)
 			d.createKeys(d.east, 2000) // a backlog, so that west needs time to catch up
 			late := d.addApplication(d.east, "during-outage")
@@ -53,7 +49,7 @@ func TestBootAfterRevocations(t *testing.T) {
 // and encrypt within six seconds of becoming ready.
 func TestBootBesideASilentPartner(t *testing.T) {
 	d := startPaired(t)
-	d.west.waitForVoters()
+	d.west.WaitForVoters()
 	d.west.Kill(d.west.Region.Nodes...)
 	d.setFilter(func(ctx context.Context, m harness.Message) bool {
 		if isSync(m) {
@@ -74,7 +70,7 @@ func TestBootBesideASilentPartner(t *testing.T) {
 func TestRestartedNodeDoesNotWaitForAPendingRevocation(t *testing.T) {
 	d := startPaired(t)
 	target := d.addTargets(d.east, disableKey)
-	d.west.waitForVoters()
+	d.west.WaitForVoters()
 	d.setFilter(func(_ context.Context, m harness.Message) bool {
 		return !isSync(m) || !slices.Contains(d.west.Region.Nodes, m.Node)
 	})
@@ -83,7 +79,7 @@ func TestRestartedNodeDoesNotWaitForAPendingRevocation(t *testing.T) {
 	for _, n := range d.west.Region.Nodes {
 		d.west.Kill(n)
 		d.west.restart()
-		d.west.waitForVoters()
+		d.west.WaitForVoters()
 		for range 4 * nodesPerRegion { // Each call goes to a random node, so make several for each node.
 			if _, err := d.load.encrypt(d.applications[0], d.west); err != nil {
 				t.Fatalf("after the restart of %s: %v", n.ID, err)
@@ -108,39 +104,20 @@ func (d *drill) createKeys(r *region, count int) {
 		r.t.Fatal(err)
 	}
 	defer c.Close()
-	const workers = 16
-	errs := make([]error, workers)
-	var running sync.WaitGroup
-	for i := range workers {
-		running.Go(func() {
-			for created := i; created < count && errs[i] == nil; created += workers {
-				_, errs[i] = c.Call(r.t.Context(), protocol.ActionCreateKey, nil, new(struct{}))
-			}
-		})
-	}
-	running.Wait()
-	if err := errors.Join(errs...); err != nil {
-		r.t.Fatal(err)
-	}
+	harness.CreateKeys(r.t, c, count)
 }
 
 // callSteadily makes applications encrypt continuously in a region. It checks each result against what the test
 // currently expects for that application, such as success or a denial.
 func (d *drill) callSteadily(r *region, applications ...*application) (stop func()) {
-	ctx, cancel := context.WithCancel(d.t.Context())
-	var running sync.WaitGroup
+	steady := harness.NewLoad(d.t)
 	for _, a := range applications {
-		running.Go(func() {
-			for wait.Sleep(ctx, 10*time.Millisecond, nil) == nil {
-				d.load.check("Encrypt", assignment{a, r}, func() error {
-					_, err := d.load.call("Encrypt", a, r, "text")
-					return err
-				})
-			}
+		steady.Repeat(10*time.Millisecond, func() {
+			d.load.check("Encrypt", assignment{a, r}, func() error {
+				_, err := d.load.call("Encrypt", a, r, "text")
+				return err
+			})
 		})
 	}
-	return func() {
-		cancel()
-		running.Wait()
-	}
+	return steady.Stop
 }

@@ -275,7 +275,7 @@ func (d *drill) wantDecryptable(r *region) {
 	d.t.Helper()
 	var calls errgroup.Group
 	calls.SetLimit(4)
-	for _, c := range d.load.ciphertextsSoFar() {
+	for _, c := range d.load.ciphertexts.All() {
 		if d.hasRevokedKey(c.owner) {
 			continue
 		}
@@ -316,5 +316,5 @@ func (d *drill) finish(survivor *region) {
 	}
 	d.wantReady()
 	d.t.Logf("both regions decrypt all %d ciphertexts, and deny %d of %d applications",
-		len(d.load.ciphertextsSoFar()), len(d.revoked), len(d.applications))
+		len(d.load.ciphertexts.All()), len(d.revoked), len(d.applications))
 }

@@ -150,8 +150,8 @@ func (d *drill) killAtStep(v victim, step int, isStep func(harness.Message) bool
 	defer killCommand()
 	kill := func() { killCommand() }
 	if v == theLeaders {
-		r.waitForVoters()
-		r.partner.waitForVoters()
+		r.WaitForVoters()
+		r.partner.WaitForVoters()
 		here := r.Leader(r.Region)
 		there := r.partner.Leader(r.partner.Region)
 		kill = func() {

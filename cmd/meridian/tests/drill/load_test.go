@@ -3,7 +3,6 @@
 package drill
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -14,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/base/wait"
+	"meridian/cmd/meridian/tests/harness"
 )
 
 // application is a user with an access key, a KMS key of its own, and a policy that allows it to use that KMS key.
@@ -64,52 +63,46 @@ func (c ciphertext) String() string {
 	return fmt.Sprintf("a ciphertext that %s made in %s under version %s", c.owner, c.madeIn, c.version)
 }
 
-var errWrongPlaintext = errors.New("the plaintext is wrong")
-
 // load lets random applications encrypt in one region and decrypt in the other. It keeps every ciphertext.
 type load struct {
-	t   *testing.T
-	sdk sdk
+	*harness.Load
+	t           *testing.T
+	sdk         sdk
+	ciphertexts harness.List[ciphertext]
 
-	mu          sync.Mutex
-	endpoints   map[*region]endpoints
-	promises    map[assignment]*promise
-	ciphertexts []ciphertext
-	served      map[*region]int
+	mu        sync.Mutex
+	endpoints map[*region]endpoints
+	promises  map[assignment]*promise
 }
 
 func startLoad(t *testing.T) *load {
 	l := &load{
 		t:         t,
 		sdk:       startSDK(t),
+		Load:      harness.NewLoad(t),
 		endpoints: map[*region]endpoints{},
 		promises:  map[assignment]*promise{},
-		served:    map[*region]int{},
 	}
-	var workers sync.WaitGroup
-	t.Cleanup(workers.Wait)
 	for range 4 {
-		workers.Go(func() { l.run(t.Context()) })
+		l.Repeat(200*time.Millisecond, l.roundTrip)
 	}
 	return l
 }
 
-func (l *load) run(ctx context.Context) {
-	for wait.Sleep(ctx, 200*time.Millisecond, nil) == nil {
-		all := l.assignments()
-		if len(all) == 0 {
-			continue
-		}
-		picked := all[rand.IntN(len(all))]
-		a := picked.application
-		var c ciphertext
-		encrypted := l.check("Encrypt", picked, func() (err error) {
-			c, err = l.encrypt(a, picked.region)
-			return err
-		})
-		if other := picked.region.partner; encrypted {
-			l.check("Decrypt", assignment{a, other}, func() error { return l.decrypt(a, other, c) })
-		}
+func (l *load) roundTrip() {
+	all := l.assignments()
+	if len(all) == 0 {
+		return
+	}
+	picked := all[rand.IntN(len(all))]
+	a := picked.application
+	var c ciphertext
+	encrypted := l.check("Encrypt", picked, func() (err error) {
+		c, err = l.encrypt(a, picked.region)
+		return err
+	})
+	if other := picked.region.partner; encrypted {
+		l.check("Decrypt", assignment{a, other}, func() error { return l.decrypt(a, other, c) })
 	}
 }
 
@@ -119,7 +112,7 @@ func (l *load) check(action string, of assignment, call func() error) bool {
 	before := l.promise(of)
 	err := call()
 	switch {
-	case errors.Is(err, errWrongPlaintext):
+	case errors.Is(err, harness.ErrWrongPlaintext):
 		l.t.Errorf("%s of %s in %s: %v", action, of.application, of.region, err)
 	case before == nil || before != l.promise(of) || errors.Is(err, errOutage):
 	case before.expectation == mustServe && err != nil:
@@ -168,13 +161,6 @@ func (l *load) assignments() []assignment {
 	return slices.Collect(maps.Keys(l.promises))
 }
 
-// ciphertextsSoFar returns the ciphertexts that have been made until now.
-func (l *load) ciphertextsSoFar() []ciphertext {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.Clone(l.ciphertexts)
-}
-
 func (l *load) endpointsOf(r *region) endpoints {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -195,9 +181,7 @@ func (l *load) call(action string, a *application, r *region, data string) (sdkR
 		Data:        data,
 	})
 	if err == nil {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.served[r]++
+		l.Count(r.id)
 	}
 	return response, err
 }
@@ -209,33 +193,20 @@ func (l *load) encrypt(a *application, r *region) (ciphertext, error) {
 		return ciphertext{}, err
 	}
 	c := ciphertext{owner: a, madeIn: r, version: response.Version, blob: response.Data, plaintext: plaintext}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.ciphertexts = append(l.ciphertexts, c)
+	l.ciphertexts.Add(c)
 	return c, nil
-}
-
-func (l *load) decrypt(a *application, r *region, c ciphertext) error {
-	response, err := l.call("Decrypt", a, r, c.blob)
-	if err == nil && response.Data != c.plaintext {
-		return errWrongPlaintext
-	}
-	return err
 }
 
 // waitForProgress waits until a region has served some more calls.
 func (l *load) waitForProgress(r *region) {
 	l.t.Helper()
-	served := func() int {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		return l.served[r]
+	l.WaitForCalls(l.t, 10, r.id)
+}
+
+func (l *load) decrypt(a *application, r *region, c ciphertext) error {
+	response, err := l.call("Decrypt", a, r, c.blob)
+	if err == nil && response.Data != c.plaintext {
+		return harness.ErrWrongPlaintext
 	}
-	goal := served() + 10
-	eventually(l.t, "waiting for calls in "+r.id, func() error {
-		if missing := goal - served(); missing > 0 {
-			return fmt.Errorf("%d more calls must succeed", missing)
-		}
-		return nil
-	})
+	return err
 }

@@ -61,8 +61,8 @@ func TestLossAndReturn(t *testing.T) {
 			inTurn := d.addTargets(east, disableUser, deleteKey)
 			d.rotate(fromWest, west)
 			d.revoke(west, beforeLoss...)
-			west.waitForVoters()
-			east.waitForVoters()
+			west.WaitForVoters()
+			east.WaitForVoters()
 
 			// West is lost. East takes over and makes more changes, and then west rejoins.
 			d.lose(west)

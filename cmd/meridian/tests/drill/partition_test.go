@@ -6,6 +6,8 @@ import (
 	"errors"
 	"slices"
 	"testing"
+
+	"meridian/cmd/meridian/tests/harness"
 )
 
 // During a partition, both regions create applications (a user with a key) and revoke their access. A key rotation must
@@ -32,7 +34,7 @@ func TestPartition(t *testing.T) {
 
 	heal()
 	d.wantReady()
-	eventually(t, "waiting for the rotation", func() error {
+	harness.Retry(t, "waiting for the rotation", func() error {
 		if d.encrypt(rotated, d.west).version == old || d.encrypt(rotated, d.east).version == old {
 			return errors.New("a region still encrypts under the old version")
 		}

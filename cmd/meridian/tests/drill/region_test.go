@@ -9,14 +9,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"testing"
-	"time"
 
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/cli/clitest"
-	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/regionstatus"
 	"meridian/cmd/meridian/tests/harness"
 )
@@ -69,30 +65,10 @@ func (r *region) joinSpareHosts() {
 	}
 }
 
-// waitForVoters waits until the region tolerates the loss of a node.
-func (r *region) waitForVoters() {
-	r.t.Helper()
-	eventually(r.t, "waiting for the voters of "+r.id, func() error {
-		var members kms.Members
-		if err := r.query(&members, "cluster", "status"); err != nil {
-			return err
-		}
-		isNonVoter := func(m kms.Member) bool { return m.Role == "non-voter" }
-		if len(members.Nodes) != nodesPerRegion || slices.ContainsFunc(members.Nodes, isNonVoter) {
-			return fmt.Errorf("the members are %+v", members.Nodes)
-		}
-		return nil
-	})
-}
-
 // restart starts the nodes that have been killed.
 func (r *region) restart() {
 	r.t.Helper()
-	for _, n := range r.Region.Nodes {
-		if !r.Running[n].Running() {
-			r.Start(n)
-		}
-	}
+	r.Start(harness.Without(r.Region.Nodes, r.RunningMembers()...)...)
 	r.WaitReady(r.Region.Nodes...)
 }
 
@@ -153,7 +129,7 @@ func (r *region) rejoinCommand() []string {
 // waitForStatus waits until `meridian status` reports a pair for which the condition holds.
 func (r *region) waitForStatus(want string, holds func(*regionstatus.Pair) bool) {
 	r.t.Helper()
-	eventually(r.t, fmt.Sprintf("waiting for %s to report %s", r, want), func() error {
+	harness.Retry(r.t, fmt.Sprintf("waiting for %s to report %s", r, want), func() error {
 		var status struct {
 			Regions []struct{ Pair *regionstatus.Pair }
 		}
@@ -173,19 +149,4 @@ func (r *region) waitForStatus(want string, holds func(*regionstatus.Pair) bool)
 func (r *region) waitForState(state protocol.PairState) {
 	r.t.Helper()
 	r.waitForStatus("the state "+string(state), func(s *regionstatus.Pair) bool { return s.State == state })
-}
-
-// eventually repeats an operation until it succeeds.
-func eventually(t *testing.T, what string, operation func() error) {
-	t.Helper()
-	const pause = 200 * time.Millisecond // long, because most operations start a process
-	for deadline := time.Now().Add(clitest.Timeout); ; time.Sleep(pause) {
-		err := operation()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: %v", what, err)
-		}
-	}
 }

@@ -77,7 +77,7 @@ func (p *pair) killAtStep(o operation, victim *site, step int) (killed bool) {
 	}
 	if err != nil {
 		what := fmt.Sprintf("repeating the call after %s was killed at step %d (%v)", node.ID, step, err)
-		p.retry(what, func() error { return o.call(p, p.a.clients[0], k) })
+		harness.Retry(p.T, what, func() error { return o.call(p, p.a.clients[0], k) })
 	}
 	if k.lastChange != nil {
 		p.wantChangeInForce(p.a, k)

@@ -3,7 +3,6 @@
 package failover
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -14,8 +13,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/base/wait"
-	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/tests/harness"
 )
 
 // key is a KMS key, together with what the API's responses have confirmed about it so far.
@@ -29,93 +27,60 @@ type key struct {
 }
 
 type ciphertext struct {
-	key             *key
-	madeIn          *site
-	version         string
-	blob, plaintext []byte
+	harness.Ciphertext
+	key    *key
+	madeIn *site
 }
 
 func (c ciphertext) String() string {
-	return fmt.Sprintf("a ciphertext of %s under version %s of key %s", c.madeIn.ID, c.version, c.key.id)
-}
-
-var errWrongPlaintext = errors.New("the plaintext is wrong")
-
-func (c ciphertext) decrypt(ctx context.Context, at *client.Client) error {
-	opened, err := at.Decrypt(ctx, client.DecryptRequest{CiphertextBlob: c.blob})
-	if err == nil && !bytes.Equal(opened.Plaintext, c.plaintext) {
-		return errWrongPlaintext
-	}
-	return err
+	return fmt.Sprintf("a ciphertext of %s under version %s of key %s", c.madeIn.ID, c.Version, c.key.id)
 }
 
 // load encrypts in each region, immediately decrypts the result in the other, and keeps every ciphertext.
 type load struct {
-	t      *testing.T
-	stop   func()
-	opened [2]atomic.Int64 // successful round trips, by the region that encrypted
-
-	mu          sync.Mutex
-	keys        []*key
-	ciphertexts []ciphertext
+	*harness.Load // counts the round trips, by the id of the region that encrypted
+	t             *testing.T
+	sites         [2]*site
+	keys          harness.List[*key]
+	ciphertexts   harness.List[ciphertext]
 }
 
 func startLoad(t *testing.T, a, b *site) *load {
-	ctx, cancel := context.WithCancel(t.Context())
-	var workers sync.WaitGroup
-	l := &load{t: t}
-	l.stop = func() {
-		cancel()
-		workers.Wait()
-	}
-	t.Cleanup(l.stop)
-	sites := [2]*site{a, b}
+	l := &load{Load: harness.NewLoad(t), t: t, sites: [2]*site{a, b}}
 	for i := range 4 {
-		from := i % 2
-		workers.Go(func() {
-			for wait.Sleep(ctx, 20*time.Millisecond, nil) == nil {
-				if k := l.pick(); k != nil && l.roundTrip(ctx, k, sites[from], sites[1-from]) {
-					l.opened[from].Add(1)
-				}
+		from, to := l.sites[i%2], l.sites[1-i%2]
+		l.Repeat(20*time.Millisecond, func() {
+			if k := l.pick(); k != nil && l.roundTrip(l.Ctx, k, from, to) {
+				l.Count(from.ID)
 			}
 		})
 	}
 	return l
 }
 
-func (l *load) add(k *key) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.keys = append(l.keys, k)
-}
-
 // pick returns a random key, or nil if there is none. It prefers the newest key, which a test is working on, and the
 // oldest, which stays enabled.
 func (l *load) pick() *key {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	switch n := len(l.keys); {
+	keys := l.keys.All()
+	switch n := len(keys); {
 	case n == 0:
 		return nil
 	case rand.IntN(2) == 0:
-		return l.keys[n-1]
+		return keys[n-1]
 	case rand.IntN(2) == 0:
-		return l.keys[0]
+		return keys[0]
 	default:
-		return l.keys[rand.IntN(n)]
+		return keys[rand.IntN(n)]
 	}
 }
 
 func (l *load) encrypt(ctx context.Context, s *site, at *client.Client, k *key) (ciphertext, error) {
-	plaintext := fmt.Append(nil, rand.Uint64())
-	made, err := at.Encrypt(ctx, client.EncryptRequest{KeyID: k.id, Plaintext: plaintext})
+	made, err := harness.Encrypt(ctx, at, k.id)
 	if err != nil {
 		return ciphertext{}, err
 	}
-	c := ciphertext{key: k, madeIn: s, version: made.KeyVersionID, blob: made.CiphertextBlob, plaintext: plaintext}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.ciphertexts = append(l.ciphertexts, c)
+	c := ciphertext{Ciphertext: made, key: k, madeIn: s}
+	l.ciphertexts.Add(c)
 	return c, nil
 }
 
@@ -126,7 +91,7 @@ func (l *load) roundTrip(ctx context.Context, k *key, from, to *site) bool {
 		c, err = l.encrypt(ctx, from, at, k)
 		return err
 	}
-	decrypt := func(at *client.Client) error { return c.decrypt(ctx, at) }
+	decrypt := func(at *client.Client) error { return c.Decrypt(ctx, at) }
 	return l.call("Encrypt", k, from, encrypt) && l.call("Decrypt", k, to, decrypt)
 }
 
@@ -144,7 +109,7 @@ func (l *load) call(action string, k *key, s *site, do func(*client.Client) erro
 		l.t.Errorf("%s with key %s succeeds at %s, after %s confirmed that the key is disabled", action, k.id, at.Endpoint(), s.ID)
 	case err == nil, isOutage(err):
 	case (globalDisable.matches(err) || globalDelete.matches(err)) && k.mayBeDisabled.Load():
-	case errors.Is(err, errWrongPlaintext), mustHaveKey && !s.behind.Load():
+	case errors.Is(err, harness.ErrWrongPlaintext), mustHaveKey && !s.behind.Load():
 		l.t.Errorf("%s with key %s fails in %s: %v", action, k.id, s.ID, err)
 	}
 	return err == nil
@@ -153,10 +118,5 @@ func (l *load) call(action string, k *key, s *site, do func(*client.Client) erro
 // waitForProgress waits until each region has decrypted some more ciphertexts of the other.
 func (l *load) waitForProgress() {
 	l.t.Helper()
-	const calls = 5
-	first := l.opened[0].Load() + calls
-	second := l.opened[1].Load() + calls
-	if !clitest.Eventually(func() bool { return l.opened[0].Load() >= first && l.opened[1].Load() >= second }) {
-		l.t.Fatal("the regions do not decrypt each other's ciphertexts")
-	}
+	l.WaitForCalls(l.t, 5, l.sites[0].ID, l.sites[1].ID)
 }

@@ -37,9 +37,9 @@ func TestLossPromotionAndReturn(t *testing.T) {
 
 		// Make changes that the backup lacks, and lose region a during a rotation.
 		createdAfterBackup := p.addReplicatedKey()
-		p.retry("adding a replica", func() error { return p.replicate(a, replicatedAfterBackup, p.b) })
-		p.retry("rotating", func() error { return p.rotate(a, rotated) })
-		p.retry("disabling", func() error { return p.disable(a, disabledBeforeLoss) })
+		harness.Retry(p.T, "adding a replica", func() error { return p.replicate(a, replicatedAfterBackup, p.b) })
+		harness.Retry(p.T, "rotating", func() error { return p.rotate(a, rotated) })
+		harness.Retry(p.T, "disabling", func() error { return p.disable(a, disabledBeforeLoss) })
 		list := filepath.Join(backups, p.a.ID+".destroyed")
 		p.waitForRevocation(list, disabledBeforeLoss)
 		p.load.waitForProgress()
@@ -47,22 +47,22 @@ func TestLossPromotionAndReturn(t *testing.T) {
 
 		// Make region b the primary region of every key, and then make further changes there. The promotion works only if
 		// the request names the lost region.
-		if err := p.promote(p.b, rotated, ""); errorCode(err) != protocol.CodeRejectedReplication {
+		if err := p.promote(p.b, rotated, ""); harness.ErrorResponse(err).Code != protocol.CodeRejectedReplication {
 			t.Errorf("a promotion that does not name the lost region returns %v; want code RejectedReplication", err)
 		}
 		keys := []*key{rotated, disabledBeforeLoss, disabledAfterLoss, replicatedAfterBackup, createdAfterBackup}
 		for _, k := range keys {
-			p.retry("promoting", func() error { return p.promote(p.b, k, p.a.ID) })
+			harness.Retry(p.T, "promoting", func() error { return p.promote(p.b, k, p.a.ID) })
 		}
-		p.retry("rotating in the promoted region", func() error { return p.rotate(b, rotated) })
-		p.retry("disabling in the promoted region", func() error { return p.disable(b, disabledAfterLoss) })
+		harness.Retry(p.T, "rotating in the promoted region", func() error { return p.rotate(b, rotated) })
+		harness.Retry(p.T, "disabling in the promoted region", func() error { return p.disable(b, disabledAfterLoss) })
 
 		// Restore region a from its backup, and from the list of revocations made since. That list must keep the disabled
 		// key disabled. The region must refuse to rotate the keys that have changed since the backup.
 		p.restore(p.a, backup, list)
 		p.wantChangeInForce(p.a, disabledBeforeLoss)
 		for _, k := range []*key{rotated, replicatedAfterBackup} {
-			if err := p.rotate(a, k); errorCode(err) != protocol.CodeRejectedReplication {
+			if err := p.rotate(a, k); harness.ErrorResponse(err).Code != protocol.CodeRejectedReplication {
 				t.Errorf("a rotation of key %s in the restored region returns %v; want code RejectedReplication",
 					k.id, err)
 			}
@@ -74,9 +74,9 @@ func TestLossPromotionAndReturn(t *testing.T) {
 		p.link()
 		for _, k := range keys {
 			if k != createdAfterBackup {
-				p.retry("following the promoted region", func() error { return p.follow(p.a, k, p.b) })
+				harness.Retry(p.T, "following the promoted region", func() error { return p.follow(p.a, k, p.b) })
 			}
-			p.retry("adding the restored region", func() error { return p.replicate(b, k, p.a) })
+			harness.Retry(p.T, "adding the restored region", func() error { return p.replicate(b, k, p.a) })
 		}
 		p.a.behind.Store(false)
 		p.wantChangeInForce(p.a, disabledAfterLoss)
@@ -84,10 +84,10 @@ func TestLossPromotionAndReturn(t *testing.T) {
 
 		// Make region a the primary region again.
 		for _, k := range keys {
-			p.retry("following the restored region", func() error { return p.follow(p.b, k, p.a) })
-			p.retry("promoting the restored region", func() error { return p.promote(p.a, k, "") })
+			harness.Retry(p.T, "following the restored region", func() error { return p.follow(p.b, k, p.a) })
+			harness.Retry(p.T, "promoting the restored region", func() error { return p.promote(p.a, k, "") })
 		}
-		p.retry("rotating in the restored region", func() error { return p.rotate(a, rotated) })
+		harness.Retry(p.T, "rotating in the restored region", func() error { return p.rotate(a, rotated) })
 		p.waitForVersion(p.b, rotated, p.versionInUse(p.a, rotated))
 		p.finish(p.a)
 	})
@@ -108,8 +108,8 @@ func TestRestoreOfTheReplica(t *testing.T) {
 
 		// Make changes that the backup of region b lacks.
 		createdAfterBackup := p.addReplicatedKey()
-		p.retry("rotating", func() error { return p.rotate(a, rotated) })
-		p.retry("disabling", func() error { return p.disable(a, disabledBeforeLoss) })
+		harness.Retry(p.T, "rotating", func() error { return p.rotate(a, rotated) })
+		harness.Retry(p.T, "disabling", func() error { return p.disable(a, disabledBeforeLoss) })
 		list := filepath.Join(backups, p.b.ID+".destroyed")
 		p.waitForRevocation(list, disabledBeforeLoss)
 		lostVersion := p.versionInUse(p.a, rotated)
@@ -127,7 +127,7 @@ func TestRestoreOfTheReplica(t *testing.T) {
 		// The restored region b rejects replication requests from region a until the two are linked again, so a rotation
 		// cannot finish.
 		p.wantPendingRotation(rotated)
-		if version := p.versionInUse(p.b, rotated); version != rotated.first.version {
+		if version := p.versionInUse(p.b, rotated); version != rotated.first.Version {
 			t.Errorf("before it is linked, the restored region encrypts under %s, which its backup lacks", version)
 		}
 
@@ -152,7 +152,7 @@ func TestRestoreOfTheReplica(t *testing.T) {
 func (p *pair) enableAfterRevocation(k *key) {
 	p.T.Helper()
 	k.disabledIn.Delete(p.a)
-	p.retry("enabling everywhere", func() error {
+	harness.Retry(p.T, "enabling everywhere", func() error {
 		var response harness.OrderResponse
 		_, err := p.a.clients[0].Call(p.T.Context(), "EnableKey", params{"KeyId": k.id, "Scope": "all"}, &response)
 		if err == nil && response.Result(p.b.Region) != protocol.OrderRefused {
@@ -162,7 +162,7 @@ func (p *pair) enableAfterRevocation(k *key) {
 	})
 	p.wantChangeInForce(p.b, k) // the key must still be disabled in region b
 	k.disabledIn.Delete(p.b)
-	p.retry("enabling in the restored region", func() error {
+	harness.Retry(p.T, "enabling in the restored region", func() error {
 		_, err := p.b.clients[0].Call(p.T.Context(), "EnableKey", params{"KeyId": k.id}, nil)
 		return err
 	})
@@ -187,9 +187,9 @@ func (p *pair) loseAfterSwitch(k *key) {
 		}
 		return slices.ContainsFunc(request.Keys, func(s *storepb.KeyShare) bool { return len(s.PendingVersion) > 0 })
 	})
-	p.retry("rotating", func() error { return p.rotate(p.a.clients[0], k) })
+	harness.Retry(p.T, "rotating", func() error { return p.rotate(p.a.clients[0], k) })
 	var last ciphertext
-	p.retry("encrypting under the new version", func() (err error) {
+	harness.Retry(p.T, "encrypting under the new version", func() (err error) {
 		last, err = p.load.encrypt(p.T.Context(), p.a, p.a.clients[0], k)
 		return err
 	})
@@ -197,10 +197,12 @@ func (p *pair) loseAfterSwitch(k *key) {
 	p.Kill(p.a.Nodes...)
 	// Region a must have switched to the new version, and region b must not have. Region b need not still use the
 	// original version: if the rotation was retried, it may use the version from the first attempt.
-	if last.version == old || p.versionInUse(p.b, k) == last.version {
+	if last.Version == old || p.versionInUse(p.b, k) == last.Version {
 		p.T.Fatal("the region was not lost between its switch and that of the replica")
 	}
-	p.retry("decrypting with the pending version", func() error { return last.decrypt(p.T.Context(), p.b.clients[0]) })
+	harness.Retry(p.T, "decrypting with the pending version", func() error {
+		return last.Decrypt(p.T.Context(), p.b.clients[0])
+	})
 	p.filter.Store(nil)
 }
 
@@ -226,7 +228,7 @@ func (p *pair) follow(s *site, k *key, primary *site) error {
 func (p *pair) waitForRevocation(list string, k *key) {
 	p.T.Helper()
 	entry := fmt.Sprintf(`{"key":%q,"state":"Disabled"`, k.id)
-	p.retry("waiting for the revocation list", func() error {
+	harness.Retry(p.T, "waiting for the revocation list", func() error {
 		text, err := os.ReadFile(list)
 		if err == nil && !bytes.Contains(text, []byte(entry)) {
 			return fmt.Errorf("it lacks %s:\n%s", entry, text)

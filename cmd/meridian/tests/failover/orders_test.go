@@ -69,7 +69,7 @@ func (p *pair) delete(c *client.Client, k *key) error { return p.changeEverywher
 func (p *pair) addDisabledKey() *key {
 	p.T.Helper()
 	k := p.addReplicatedKey()
-	p.retry("disabling", func() error { return p.disable(p.a.clients[0], k) })
+	harness.Retry(p.T, "disabling", func() error { return p.disable(p.a.clients[0], k) })
 	return k
 }
 
@@ -78,7 +78,7 @@ func (p *pair) addDisabledKey() *key {
 func (p *pair) wantChangeInForce(s *site, k *key) {
 	p.T.Helper()
 	for _, c := range s.clients {
-		err := k.first.decrypt(p.T.Context(), c)
+		err := k.first.Decrypt(p.T.Context(), c)
 		if !isOutage(err) && !k.lastChange.matches(err) {
 			p.T.Errorf("after %s of key %s, Decrypt at %s in %s returns: %v",
 				k.lastChange.action, k.id, c.Endpoint(), s.ID, err)
@@ -91,8 +91,8 @@ func (p *pair) wantChangeInForce(s *site, k *key) {
 func (p *pair) waitForChange(s *site, k *key) {
 	p.T.Helper()
 	for _, c := range s.clients[:len(s.Nodes)] {
-		p.retry("waiting for "+k.lastChange.action+" to reach "+c.Endpoint(), func() error {
-			if err := k.first.decrypt(p.T.Context(), c); !k.lastChange.matches(err) {
+		harness.Retry(p.T, "waiting for "+k.lastChange.action+" to reach "+c.Endpoint(), func() error {
+			if err := k.first.Decrypt(p.T.Context(), c); !k.lastChange.matches(err) {
 				return fmt.Errorf("decrypting returns: %v", err)
 			}
 			return nil
@@ -105,5 +105,5 @@ func (o *globalChange) matches(err error) bool {
 	if o.rejection == "" {
 		return err == nil
 	}
-	return errorCode(err) == o.rejection
+	return harness.ErrorResponse(err).Code == o.rejection
 }

@@ -15,7 +15,6 @@ import (
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
-	"meridian/crypto"
 )
 
 type params = map[string]string
@@ -58,17 +57,7 @@ func startPair(t *testing.T, nodes int, set ...string) *pair {
 func newSite(t *testing.T, region *devregion.Region) *site {
 	s := &site{Region: region}
 	for _, n := range region.Nodes {
-		c, err := client.New(client.Config{
-			Endpoints:   []string{n.HTTPEndpoint()},
-			AccessKeyID: devregion.AccessKeyID,
-			Secret:      crypto.Secret(devregion.AccessKeySecret),
-			Timeout:     clitest.Timeout,
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(c.Close)
-		s.clients = append(s.clients, c)
+		s.clients = append(s.clients, harness.RootClient(t, n))
 	}
 	return s
 }
@@ -100,49 +89,28 @@ func (p *pair) partition() (heal func()) {
 	}
 }
 
-// errorCode returns the API's error code, or "" if err is not a response of the API.
-func errorCode(err error) string {
-	if e, ok := errors.AsType[*client.Error](err); ok {
-		return e.Code
-	}
-	return ""
-}
-
 // isOutage reports whether a call has failed because its node is down or cannot serve for now.
 func isOutage(err error) bool {
 	e, ok := errors.AsType[*client.Error](err)
 	if ok {
 		return e.Status == http.StatusServiceUnavailable
 	}
-	return err != nil && !errors.Is(err, errWrongPlaintext)
-}
-
-// retry repeats an operation until it succeeds, as an operator would.
-func (p *pair) retry(what string, operation func() error) {
-	p.T.Helper()
-	var err error
-	succeeds := func() bool {
-		err = operation()
-		return err == nil
-	}
-	if !clitest.Eventually(succeeds) {
-		p.T.Fatalf("%s still fails with %v; want success", what, err)
-	}
+	return err != nil && !errors.Is(err, harness.ErrWrongPlaintext)
 }
 
 // addKey creates a key in region a, and encrypts the key's first ciphertext.
 func (p *pair) addKey() *key {
 	p.T.Helper()
 	k := new(key)
-	p.retry("creating a key", func() error {
+	harness.Retry(p.T, "creating a key", func() error {
 		created, err := p.a.clients[0].CreateKey(p.T.Context(), client.CreateKeyRequest{})
 		if err == nil {
 			k.id = created.KeyMetadata.KeyID
 		}
 		return err
 	})
-	p.load.add(k)
-	p.retry("encrypting", func() (err error) {
+	p.load.keys.Add(k)
+	harness.Retry(p.T, "encrypting", func() (err error) {
 		k.first, err = p.load.encrypt(p.T.Context(), p.a, p.a.clients[0], k)
 		return err
 	})
@@ -152,7 +120,7 @@ func (p *pair) addKey() *key {
 func (p *pair) addReplicatedKey() *key {
 	p.T.Helper()
 	k := p.addKey()
-	p.retry("adding a replica", func() error { return p.replicate(p.a.clients[0], k, p.b) })
+	harness.Retry(p.T, "adding a replica", func() error { return p.replicate(p.a.clients[0], k, p.b) })
 	return k
 }
 
@@ -191,7 +159,7 @@ func (p *pair) wantPendingRotation(k *key) {
 		err = p.rotate(p.a.clients[0], k)
 		return !isOutage(err)
 	})
-	if want := protocol.CodeRejectedReplicationPending; errorCode(err) != want {
+	if want := protocol.CodeRejectedReplicationPending; harness.ErrorResponse(err).Code != want {
 		p.T.Fatalf("a rotation that cannot reach the replica returns %v, want %s", err, want)
 	}
 }
@@ -199,9 +167,9 @@ func (p *pair) wantPendingRotation(k *key) {
 // versionInUse returns the version under which a region encrypts.
 func (p *pair) versionInUse(s *site, k *key) (version string) {
 	p.T.Helper()
-	p.retry("encrypting in "+s.ID, func() error {
+	harness.Retry(p.T, "encrypting in "+s.ID, func() error {
 		made, err := p.load.encrypt(p.T.Context(), s, s.clients[0], k)
-		version = made.version
+		version = made.Version
 		return err
 	})
 	return version
@@ -220,24 +188,24 @@ func (p *pair) waitForVersion(s *site, k *key, version string) {
 func (p *pair) finish(primary *site) {
 	p.T.Helper()
 	p.load.waitForProgress()
-	p.load.stop()
-	for _, k := range p.load.keys {
+	p.load.Stop()
+	for _, k := range p.load.keys.All() {
 		if k.lastChange == nil {
 			continue
 		}
 		p.wantChangeInForce(p.a, k)
 		p.wantChangeInForce(p.b, k)
 		if undo := k.lastChange.undo; undo != nil {
-			p.retry(undo.action, func() error { return p.changeEverywhere(primary.clients[0], undo, k) })
+			harness.Retry(p.T, undo.action, func() error { return p.changeEverywhere(primary.clients[0], undo, k) })
 		}
 	}
 	made := map[*site]int{}
-	for i, c := range p.load.ciphertexts {
+	for i, c := range p.load.ciphertexts.All() {
 		made[c.madeIn]++
 		for _, s := range []*site{p.a, p.b} {
 			var err error
 			clitest.Eventually(func() bool {
-				err = c.decrypt(p.T.Context(), s.clients[i%len(s.Nodes)])
+				err = c.Decrypt(p.T.Context(), s.clients[i%len(s.Nodes)])
 				return !isOutage(err)
 			})
 			if err != nil {

@@ -4,13 +4,11 @@ package failover
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"flag"
 	"os/exec"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -106,19 +104,20 @@ func startPairOfLastRelease(t *testing.T) (*harness.Regions, *operator) {
 // startApplication calls both regions until stop is called. It encrypts in each region and decrypts in the other, and
 // it creates and changes keys in each. Any failure fails the test.
 func startApplication(t *testing.T, a, b *client.Client) (stop func()) {
-	ctx, cancel := context.WithCancel(t.Context())
-	var running sync.WaitGroup
+	l := harness.NewLoad(t)
+	ctx := l.Ctx
 	repeat := func(name string, interval time.Duration, call func() error) {
-		running.Go(func() {
-			count := 0
-			for pace := time.Tick(interval); ctx.Err() == nil; <-pace {
-				if err := call(); err != nil && ctx.Err() == nil {
-					t.Errorf("%s %d: %v", name, count, err)
-					return
-				}
-				count++
+		failed := false
+		l.Every(interval, func() {
+			if failed {
+				return
 			}
-			t.Logf("%d %ss", count, name)
+			if err := call(); err != nil && ctx.Err() == nil {
+				t.Errorf("%s %d: %v", name, l.Succeeded(name), err)
+				failed = true
+				return
+			}
+			l.Count(name)
 		})
 	}
 	for here, there := range map[*client.Client]*client.Client{a: b, b: a} {
@@ -139,12 +138,10 @@ func startApplication(t *testing.T, a, b *client.Client) (stop func()) {
 			return err
 		})
 	}
-	stop = func() {
-		cancel()
-		running.Wait()
+	return func() {
+		l.Stop()
+		t.Logf("%d round trips, %d new keys", l.Succeeded("round trip"), l.Succeeded("new key"))
 	}
-	t.Cleanup(stop)
-	return stop
 }
 
 func pairStatus(t *testing.T, c *client.Client) (status protocol.PairStatus) {

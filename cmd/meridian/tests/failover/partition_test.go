@@ -15,7 +15,7 @@ func TestPartition(t *testing.T) {
 		p := startPair(t, nodes)
 		rotated := p.addReplicatedKey()
 		disabled := p.addReplicatedKey()
-		old := rotated.first.version
+		old := rotated.first.Version
 
 		heal := p.partition()
 		p.wantPendingRotation(rotated)

@@ -24,18 +24,18 @@ const (
 // parameter is how long the scenario has already waited for its nodes. That time counts towards recoveryLimit.
 func (r *run) awaitRecovery(fault string, waited time.Duration) {
 	r.Helper()
-	nodes := slices.DeleteFunc(slices.Clone(r.region.nodes), func(n *node) bool { return !n.proc.running() })
+	nodes := slices.DeleteFunc(slices.Clone(r.region.nodes), func(n *host) bool { return !n.proc.Running() })
 	r.atMost("recovery from "+fault, waited+r.awaitService(nodes, ""), recoveryLimit)
 }
 
 // awaitService waits until each node has created a key with the given description, and has encrypted with it. It
 // returns how long that took.
-func (r *run) awaitService(nodes []*node, description string) time.Duration {
+func (r *run) awaitService(nodes []*host, description string) time.Duration {
 	r.Helper()
 	began := time.Now()
 	var all sync.WaitGroup
 	for _, n := range nodes {
-		c := r.load.caller("service-" + n.id)
+		c := r.load.caller("service-" + n.ID)
 		all.Go(func() {
 			defer c.close()
 			var last op
@@ -50,7 +50,7 @@ func (r *run) awaitService(nodes []*node, description string) time.Duration {
 				return last.Outcome == done
 			})
 			if !served {
-				r.Errorf("%s does not serve %s: %s %s %s%s", n.id, last.Action, last.Outcome, last.Code, last.Error, n.logTail())
+				r.Errorf("%s does not serve %s: %s %s %s%s", n.ID, last.Action, last.Outcome, last.Code, last.Error, n.LogTail())
 			}
 		})
 	}
@@ -101,7 +101,7 @@ func TestLongestWriteGap(t *testing.T) {
 		{broken: 2, end: 60, want: 10}, // from the repair at 50 to the write at 60
 		{broken: 2, end: 90, want: 30}, // from the write at 60 to the end
 	} {
-		breaks := []breakage{{nodes: make([]*node, c.broken), start: 15, end: 50}}
+		breaks := []breakage{{nodes: make([]*host, c.broken), start: 15, end: 50}}
 		if got := longestWriteGap(ops, breaks, 3, c.end); got != c.want {
 			t.Errorf("with %d of 3 nodes broken and the end at %d, the longest gap is %d, want %d", c.broken, c.end, got, c.want)
 		}
@@ -114,14 +114,14 @@ var largeText = strings.Repeat("x", 8000)
 
 // stallSyncs makes each disk sync of a node take three seconds. That is below disk.stall_limit, so the node does not
 // exit.
-func (r *run) stallSyncs(n *node) *tracer {
+func (r *run) stallSyncs(n *host) *tracer {
 	const calls = "fsync," + callSync
 	return r.trace(n, calls, nil, "-e", "inject="+calls+":delay_enter=3000000")
 }
 
 // wantStepDown checks that the other nodes take over from the given faulty leader, and accept writes. It also checks
 // that a transfer of leadership back to that node fails.
-func (r *run) wantStepDown(old *node) {
+func (r *run) wantStepDown(old *host) {
 	r.Helper()
 	others := r.region.without(old)
 	took := r.awaitService(others, largeText)
@@ -130,7 +130,7 @@ func (r *run) wantStepDown(old *node) {
 	successor := r.region.leader(old)
 	r.runLoadFor(5 * leaseLength)
 	if r.callMeridian(successor, "TransferLeadership", map[string]string{"NodeId": old.member}, nil) == nil {
-		r.Errorf("%s accepted leadership while its fault lasted", old.id)
+		r.Errorf("%s accepted leadership while its fault lasted", old.ID)
 	}
 	r.atMost("a later write at the healthy majority", r.awaitService(others, largeText), 2*(leaseLength+slack))
 }
@@ -139,7 +139,7 @@ func (r *run) wantStepDown(old *node) {
 func stallLeader(r *run) {
 	for range rounds(1, 5) {
 		leader := r.region.leader()
-		r.withFault("stalled leader", []*node{leader}, func() {
+		r.withFault("stalled leader", []*host{leader}, func() {
 			stall := r.stallSyncs(leader)
 			r.wantStepDown(leader)
 			stall.detach()
@@ -160,7 +160,7 @@ func stallFollowers(r *run) {
 			second := r.stallSyncs(followers[1])
 			r.runLoadFor(majorityLimit * 2 / 3)
 			if !*safety && !leader.leads() {
-				r.Errorf("%s has stepped down, although no follower could take over%s", leader.id, leader.logTail())
+				r.Errorf("%s has stepped down, although no follower could take over%s", leader.ID, leader.LogTail())
 			}
 			first.detach()
 			second.detach()
@@ -182,7 +182,7 @@ func failTransfer(r *run) {
 		leader := r.region.leader()
 		target := r.region.without(leader)[0]
 		cutOff := r.region.without(leader)[1]
-		r.withFault("failed transfer", []*node{target, cutOff}, func() {
+		r.withFault("failed transfer", []*host{target, cutOff}, func() {
 			r.must(r.region.links.isolate(cutOff))
 			r.runLoadFor(leaseLength + slack)
 			kill := time.AfterFunc(slack, func() { target.proc.signal(syscall.SIGKILL) })

@@ -5,53 +5,50 @@ package faults
 import (
 	"cmp"
 	"encoding/json"
-	"net/http"
 	"strconv"
 	"strings"
 
-	clusternode "meridian/cluster/node"
+	"meridian/cluster/node"
 	"meridian/cluster/protocol"
+	"meridian/cmd/meridian/tests/harness"
 )
 
 // statusOf waits until a node has opened its data directory, and returns its status.
-func (r *run) statusOf(n *node) protocol.NodeStatus {
+func (r *run) statusOf(n *host) protocol.NodeStatus {
 	r.Helper()
 	var page struct{ Status protocol.NodeStatus }
 	r.retry(func() error {
-		if !n.proc.running() {
-			r.Fatalf("%s ended: %s%s", n.id, n.proc.ending(), n.logTail())
+		if !n.proc.Running() {
+			r.Fatalf("%s ended: %s%s", n.ID, n.proc.ExitStatus(), n.LogTail())
 		}
-		resp, err := statusClient.Get("http://" + n.ops + "/status")
+		// The timeout is long, because a node's status page waits for its unreachable peers.
+		text, err := harness.GetOps(&n.Node, "/status", waitLimit)
 		if err != nil {
 			return err
 		}
-		defer resp.Body.Close()
-		err = json.NewDecoder(resp.Body).Decode(&page)
+		err = json.Unmarshal([]byte(text), &page)
 		return cmp.Or(err, checkEqual("the data is open", page.Status.DataEpoch != "" && page.Status.LogEnd.Index > 0, true))
 	})
 	return page.Status
 }
 
-// statusClient has a long timeout, because a node's status page waits for its unreachable peers.
-var statusClient = &http.Client{Timeout: waitLimit}
-
 // recoverCommand returns the "meridian recover" command that turns node n into a one-node region, and declares all
 // other nodes lost. The command waits for the lost nodes' leases to expire, so a short heartbeat timeout is set to keep
 // that wait short.
-func (r *run) recoverCommand(n *node) command {
+func (r *run) recoverCommand(n *host) command {
 	var lost []string
 	for _, other := range r.region.without(n) {
 		lost = append(lost, other.member)
 	}
-	return command{n.data, []string{
-		*binary, "recover", "--config", n.config, "--lost", strings.Join(lost, ","), "--no-start", "--quiet",
+	return command{n.DataDir, []string{
+		harness.Binary, "recover", "--config", n.ConfigFile, "--lost", strings.Join(lost, ","), "--no-start", "--quiet",
 		"--set", "raft.heartbeat_timeout=50ms",
 	}}
 }
 
 // loseOthers creates test keys and kills all nodes. It returns the command that recovers the region from node n alone.
-func (r *run) loseOthers(n *node) (recovery command, all []testKey) {
-	r.load.end()
+func (r *run) loseOthers(n *host) (recovery command, all []testKey) {
+	r.load.Stop()
 	recovery = r.recoverCommand(n)
 	all = r.createTestKeys(n)
 	// A node serves a read only once it has every acknowledged write, so this read ensures that node n has them all.
@@ -67,7 +64,7 @@ func (r *run) loseOthers(n *node) (recovery command, all []testKey) {
 func (r *run) mustRecover(recovery command) {
 	r.Helper()
 	r.mustSucceed(recovery)
-	r.must(checkEqual("former log and state", len(r.glob(recovery.dir, clusternode.FormerPrefix+"*", "*.db")), 2))
+	r.must(checkEqual("former log and state", len(r.glob(recovery.dir, node.FormerPrefix+"*", "*.db")), 2))
 }
 
 // killRecover kills "meridian recover" at each step. Running it again must complete the recovery.
@@ -119,7 +116,7 @@ func recoverBehindPartition(r *run) {
 	survivor.proc = n.proc
 	r.readSplitCounters(next, n)
 	term := r.statusOf(n).Term
-	defer next.load.end()
+	defer next.load.Stop()
 	next.load.begin(sizes{writers: 1, readers: 1, crypto: 1, trials: 1})
 	r.withFault("two regions", nil, func() {
 		r.region.links.heal()
@@ -133,7 +130,7 @@ func recoverBehindPartition(r *run) {
 		})
 		leaveAlone(next)
 	})
-	next.load.end()
+	next.load.Stop()
 	next.wantSingleNodeRegion(n, all)
 	r.must(checkEqual("term", r.statusOf(n).Term, term))
 	next.readAll(next.load.history)
@@ -146,10 +143,10 @@ func recoverBehindPartition(r *run) {
 // A counter is saved if a write to it was sent to node n and has an unknown outcome. Such a write may be in the
 // uncommitted tail of the node's Raft log. The recovery commits that tail, but the old region may drop it, so the two
 // regions may disagree on the counter.
-func (r *run) readSplitCounters(next *run, n *node) {
+func (r *run) readSplitCounters(next *run, n *host) {
 	counters := map[string]int64{}
 	for _, o := range r.load.history.all() {
-		if o.Action == "UpdateKeyDescription" && o.Node == n.id && o.Outcome == unknown && o.Value != 0 {
+		if o.Action == "UpdateKeyDescription" && o.Node == n.ID && o.Outcome == unknown && o.Value != 0 {
 			counters[o.Object] = 0
 		}
 	}
@@ -158,16 +155,17 @@ func (r *run) readSplitCounters(next *run, n *node) {
 		// A counter that was never written has an empty description, which gives 0.
 		counters[key], _ = strconv.ParseInt(description, 10, 64)
 	}
-	r.splitCounters = map[string]map[string]int64{n.id: counters}
+	r.splitCounters = map[string]map[string]int64{n.ID: counters}
 }
 
 // split treats a recovered node as a region of its own, with its own test run and load. The node gets a new API port,
 // so that the old region's clients do not reach it.
-func (r *run) split(old *node) (*run, *node) {
-	n := &node{id: old.id, member: old.member, api: freePorts(r, 1)[0], ops: old.ops, config: old.config, log: old.log}
-	n.args = []string{"--set", "listen.http.address=" + n.api}
+func (r *run) split(old *host) (*run, *host) {
+	n := &host{Node: old.Node, member: old.member}
+	n.HTTP = freePorts(r, 1)[0]
+	n.args = []string{"--set", "listen.http.address=" + n.HTTP}
 	// Hand the process back to the old region, whose cleanup kills it.
 	r.Cleanup(func() { old.proc = n.proc })
-	alone := &region{t: r, dir: r.region.dir, nodes: []*node{n}, launcher: r.region.launcher}
+	alone := &region{t: r, dir: r.region.dir, nodes: []*host{n}, launcher: r.region.launcher}
 	return &run{TB: r.TB, rand: r.rand, region: alone, load: newLoad(r, alone, *seed)}, n
 }

@@ -7,17 +7,19 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"meridian/cmd/meridian/tests/harness"
 )
 
 // mustCall retries a request until it succeeds. The request is left out of the history that the suite checks for
 // consistency, because the scenarios that use mustCall roll data directories back between requests.
-func (r *run) mustCall(n *node, action string, params map[string]string) (out response) {
+func (r *run) mustCall(n *host, action string, params map[string]string) (out response) {
 	r.Helper()
 	c := r.load.caller("operator")
 	defer c.close()
 	r.retry(func() error {
 		if o := c.call(r.Context(), n, op{Action: action}, params, &out); o.Outcome != done {
-			return fmt.Errorf("%s at %s: %s %s %s%s", action, n.member, o.Outcome, o.Code, o.Error, n.logTail())
+			return fmt.Errorf("%s at %s: %s %s %s%s", action, n.member, o.Outcome, o.Code, o.Error, n.LogTail())
 		}
 		return nil
 	})
@@ -28,7 +30,7 @@ func (r *run) mustCall(n *node, action string, params map[string]string) (out re
 type testKey struct{ key, description, blob string }
 
 // createTestKeys creates five keys through a node.
-func (r *run) createTestKeys(n *node) (all []testKey) {
+func (r *run) createTestKeys(n *host) (all []testKey) {
 	for i := range 5 {
 		p := testKey{key: r.mustCall(n, "CreateKey", nil).KeyMetadata.KeyId, description: fmt.Sprint("written ", i)}
 		p.blob = r.mustCall(n, "Encrypt", map[string]string{"KeyId": p.key, "Plaintext": plaintext}).CiphertextBlob
@@ -39,7 +41,7 @@ func (r *run) createTestKeys(n *node) (all []testKey) {
 }
 
 // wantSingleNodeRegion checks that a node is the region's only member, has all the keys, and accepts writes.
-func (r *run) wantSingleNodeRegion(n *node, all []testKey) {
+func (r *run) wantSingleNodeRegion(n *host, all []testKey) {
 	r.Helper()
 	r.region.waitReady(n)
 	for _, p := range all {
@@ -52,7 +54,7 @@ func (r *run) wantSingleNodeRegion(n *node, all []testKey) {
 }
 
 // startAndCheck starts the node that a restore or recovery has created, and checks its files and keys.
-func (r *run) startAndCheck(n *node, by command, all []testKey) {
+func (r *run) startAndCheck(n *host, by command, all []testKey) {
 	r.Helper()
 	r.wantNoLeftovers(by.dir)
 	r.region.start(n)
@@ -61,7 +63,7 @@ func (r *run) startAndCheck(n *node, by command, all []testKey) {
 
 // checkKillAtEachStep runs a restore or recovery command repeatedly, and kills it at a different step each time. After
 // each kill it calls afterKill, and then starts and checks the resulting node. It leaves the node running at the end.
-func (r *run) checkKillAtEachStep(n *node, c command, all []testKey, afterKill func()) {
+func (r *run) checkKillAtEachStep(n *host, c command, all []testKey, afterKill func()) {
 	r.killAtEachStep(c, func() {
 		afterKill()
 		r.startAndCheck(n, c, all)
@@ -72,11 +74,11 @@ func (r *run) checkKillAtEachStep(n *node, c command, all []testKey, afterKill f
 
 // loseAll creates test keys, backs the region up, and kills it. It returns a spare host, the command that restores the
 // backup there, and the keys. The command's last argument is --no-start.
-func (r *run) loseAll() (n *node, restore command, all []testKey) {
+func (r *run) loseAll() (n *host, restore command, all []testKey) {
 	old := r.region.nodes[0]
 	n = r.region.spare[0]
 	all = r.createTestKeys(old)
-	r.load.end()
+	r.load.Stop()
 	r.mustSucceed(r.saveCommand(old))
 	r.region.kill(old)
 	r.region.vacate(old)
@@ -85,10 +87,10 @@ func (r *run) loseAll() (n *node, restore command, all []testKey) {
 	return n, r.restoreCommand(n, flags...), all
 }
 
-func (r *run) restoreCommand(n *node, flags ...string) command {
-	dir := filepath.Dir(n.config)
+func (r *run) restoreCommand(n *host, flags ...string) command {
+	dir := filepath.Dir(n.ConfigFile)
 	r.must(os.MkdirAll(dir, 0o700))
-	return command{dir, slices.Concat([]string{*binary, "backup", "restore", r.saved(), "--root-key", r.rootKey()},
+	return command{dir, slices.Concat([]string{harness.Binary, "backup", "restore", r.saved(), "--root-key", r.rootKey()},
 		flags, []string{"--no-start"})}
 }
 
@@ -111,8 +113,8 @@ func killReplace(r *run) {
 	r.startAndCheck(n, restore, all)
 	r.region.kill(n)
 	data := func(dir string) string { return r.readFile(dir+"/raft.db") + r.readFile(dir+"/state.db") }
-	former := data(n.data)
-	aside := filepath.Join(n.data, "removed-"+n.member)
+	former := data(n.DataDir)
+	aside := filepath.Join(n.DataDir, "removed-"+n.member)
 	replace := r.restoreCommand(n, "--dir", restore.dir, "--replace", n.member)
 	old := n.member
 	n.become(restore.dir, old+"-2")
@@ -120,6 +122,6 @@ func killReplace(r *run) {
 		r.mustSucceed(replace)
 		r.must(checkEqual("the former data is set aside", data(aside) == former, true))
 		r.wantAuditLogOf(old, n)
-		r.must(checkEqual("configurations", r.glob(replace.dir, "*.yaml"), []string{n.config}))
+		r.must(checkEqual("configurations", r.glob(replace.dir, "*.yaml"), []string{n.ConfigFile}))
 	})
 }

@@ -15,7 +15,7 @@ const smallVolume = 80 << 20
 func mountForBackups(r *run) {
 	scheduleBackups(r)
 	n := r.region.nodes[0]
-	for _, dir := range []string{n.data, n.backups(), r.saveCommand(n).dir} {
+	for _, dir := range []string{n.DataDir, n.backups(), r.saveCommand(n).dir} {
 		r.mount(dir, smallVolume)
 	}
 }
@@ -38,8 +38,8 @@ func fillForBackups(r *run) {
 	r.checkBackup(r.saved())
 
 	recovery, all := r.loseOthers(n)
-	files := r.glob(n.data, "*")
-	r.retryWithMoreSpace("recover", recovery, func() { r.must(checkEqual("files", r.glob(n.data, "*"), files)) })
+	files := r.glob(n.DataDir, "*")
+	r.retryWithMoreSpace("recover", recovery, func() { r.must(checkEqual("files", r.glob(n.DataDir, "*"), files)) })
 	r.startAndCheck(n, recovery, all)
 
 	// Remove the backup from before the recovery, because loseAll saves a new one.
@@ -47,18 +47,18 @@ func fillForBackups(r *run) {
 	n, restore, more := r.loseAll()
 	r.mount(restore.dir, smallVolume)
 	r.retryWithMoreSpace("restore", restore, func() {
-		r.must(checkEqual("half done", append(r.glob(n.config), r.glob(n.data, "*.*")...), []string{}))
+		r.must(checkEqual("half done", append(r.glob(n.ConfigFile), r.glob(n.DataDir, "*.*")...), []string{}))
 	})
 	r.startAndCheck(n, restore, append(all, more...))
 }
 
 // fillScheduled fills the volume to which a node writes its scheduled backups. "meridian status" must report the
 // failure, and a peer must take over the backups. The node must resume them once there is space.
-func (r *run) fillScheduled(n *node, leave uint64) {
+func (r *run) fillScheduled(n *host, leave uint64) {
 	statusNames := func(want bool) error {
 		// The error is ignored, because the command fails whenever it reports a problem.
-		output, _ := meridian(r.environment(n), "status", "--ops", "http://"+n.ops)
-		return checkEqual("the volume is named in "+output, strings.Contains(output, n.id+" has a backup failure: "+n.backups()), want)
+		output, _ := meridian(r.environment(n), "status", "--ops", n.OpsURL())
+		return checkEqual("the volume is named in "+output, strings.Contains(output, n.ID+" has a backup failure: "+n.backups()), want)
 	}
 	r.fill(n.backups(), leave)
 	r.retry(func() error { return statusNames(true) })
@@ -77,15 +77,15 @@ func (r *run) retryWithMoreSpace(name string, c command, afterFailure func()) {
 	const page = 4 << 10
 	for leave, failures := uint64(0), 0; ; failures++ {
 		r.fill(c.dir, leave)
-		host := r.launchUnder(c)
-		ending := host.proc.ending()
+		launched := r.launchUnder(c)
+		ending := launched.proc.ExitStatus()
 		r.must(os.Remove(filler(c.dir)))
 		if ending == "exit status 0" {
 			r.must(checkEqual(name+" has failed before", failures > 0, true))
 			r.addResult("levels that refused "+name, "%d", failures)
 			return
 		}
-		r.wantOneLine(host, "no space left|not enough (free )?space")
+		r.wantOneLine(launched, "no space left|not enough (free )?space")
 		afterFailure()
 		if leave == smallVolume {
 			r.Fatalf("%s fails on an empty volume", name)

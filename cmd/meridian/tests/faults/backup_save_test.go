@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+
+	"meridian/cmd/meridian/tests/harness"
 )
 
 func (r *run) rootKey() string { return filepath.Join(r.region.dir, "root.key") }
@@ -17,15 +19,16 @@ func (r *run) rootKey() string { return filepath.Join(r.region.dir, "root.key") 
 // saved returns the path that saveCommand writes to.
 func (r *run) saved() string { return filepath.Join(r.region.dir, "saved", "region.backup") }
 
-func (r *run) saveCommand(at *node) command {
+func (r *run) saveCommand(at *host) command {
 	dir := filepath.Dir(r.saved())
 	r.must(os.MkdirAll(dir, 0o700))
-	return command{dir, slices.Concat([]string{"env"}, r.environment(at), []string{*binary, "backup", "save", r.saved()})}
+	save := []string{harness.Binary, "backup", "save", r.saved()}
+	return command{dir, slices.Concat([]string{"env"}, r.environment(at), save)}
 }
 
 func (r *run) checkBackup(file string, flags ...string) {
 	r.Helper()
-	r.mustSucceed(command{line: append([]string{*binary, "backup", "check", file, "--root-key", r.rootKey()}, flags...)})
+	r.mustSucceed(command{line: append([]string{harness.Binary, "backup", "check", file, "--root-key", r.rootKey()}, flags...)})
 }
 
 // killSave saves a backup, and then overwrites it with runs of "backup save" that are killed at each step. Finally it
@@ -43,7 +46,7 @@ func killSave(r *run) {
 		r.wantNoLeftovers(save.dir)
 	}
 	r.killAtEachStep(save, checkAndSaveAgain)
-	r.load.end()
+	r.load.Stop()
 	r.killSender(n, save)
 	checkAndSaveAgain()
 }
@@ -51,11 +54,11 @@ func killSave(r *run) {
 // killSender pauses "backup save" at its first write, and kills the node that sends the backup. The backup is too large
 // for the connection's buffers, so the command cannot have received all of it. The command must fail, and keep the
 // earlier file.
-func (r *run) killSender(n *node, save command) {
+func (r *run) killSender(n *host, save command) {
 	r.bloat(n)
 	earlier := r.readFile(r.saved())
 	first := point{"write", ".region.backup.partial"}
-	host := r.launchUnder(save, append(first.strace(save.dir, "STOP:when=1"), "-o", os.DevNull)...)
+	launched := r.launchUnder(save, append(first.strace(save.dir, "STOP:when=1"), "-o", os.DevNull)...)
 	r.retry(func() error {
 		info, err := os.Stat(filepath.Join(save.dir, first.File))
 		return checkEqual("the backup has begun", err == nil && info.Size() > 0, true)
@@ -63,11 +66,11 @@ func (r *run) killSender(n *node, save command) {
 	r.region.kill(n)
 	r.retry(func() error {
 		// strace stops the command once for each of its threads, so keep resuming it until it exits.
-		_ = syscall.Kill(-host.proc.pid, syscall.SIGCONT)
-		return checkEqual("the command runs", host.proc.running(), false)
+		_ = syscall.Kill(-launched.proc.pid, syscall.SIGCONT)
+		return checkEqual("the command runs", launched.proc.Running(), false)
 	})
-	r.wantOneLine(host, "nothing was saved")
-	r.must(checkEqual("ending", host.proc.ending(), "exit status 5"))
+	r.wantOneLine(launched, "nothing was saved")
+	r.must(checkEqual("ending", launched.proc.ExitStatus(), "exit status 5"))
 	r.must(checkEqual("the earlier file is intact", r.readFile(r.saved()) == earlier, true))
 	r.wantNoLeftovers(save.dir)
 	r.region.start(n)
@@ -75,7 +78,7 @@ func (r *run) killSender(n *node, save command) {
 }
 
 // bloat creates 1,000 keys with long descriptions, so that the region's backup grows by 8 MB.
-func (r *run) bloat(n *node) {
+func (r *run) bloat(n *host) {
 	var all sync.WaitGroup
 	for range 20 {
 		all.Go(func() {
@@ -88,14 +91,14 @@ func (r *run) bloat(n *node) {
 }
 
 // wantOneLine checks that a command's output is a single line that matches a regular expression.
-func (r *run) wantOneLine(host *node, with string) {
+func (r *run) wantOneLine(launched *host, with string) {
 	r.Helper()
-	if host.logged("\n") != 1 || !regexp.MustCompile(with).MatchString(r.readFile(host.log)) {
-		r.Errorf("want one line with %q%s", with, host.logTail())
+	if launched.logged("\n") != 1 || !regexp.MustCompile(with).MatchString(r.readFile(launched.LogFile)) {
+		r.Errorf("want one line with %q%s", with, launched.LogTail())
 	}
 }
 
-func (n *node) backups() string { return filepath.Join(filepath.Dir(n.config), "backups-"+n.id) }
+func (n *host) backups() string { return filepath.Join(filepath.Dir(n.ConfigFile), "backups-"+n.ID) }
 
 func scheduleBackups(r *run) {
 	for _, n := range r.region.nodes {
@@ -104,16 +107,16 @@ func scheduleBackups(r *run) {
 }
 
 // awaitBackup waits until a node has written its next scheduled backup.
-func (r *run) awaitBackup(n *node) {
+func (r *run) awaitBackup(n *host) {
 	r.Helper()
 	before := n.logged("backup_made")
 	if !eventually(waitLimit, func() bool { return n.logged("backup_made") > before }) {
-		r.Fatalf("%s makes no backup%s", n.id, n.logTail())
+		r.Fatalf("%s makes no backup%s", n.ID, n.LogTail())
 	}
 }
 
 // checkScheduled verifies a node's scheduled backups. Call it only while the node is not writing a backup.
-func (r *run) checkScheduled(n *node) {
+func (r *run) checkScheduled(n *host) {
 	r.Helper()
 	all := r.glob(n.backups(), "*.backup")
 	if len(all) == 0 || len(all) > 3 {
@@ -131,7 +134,7 @@ func killScheduled(r *run) {
 	points := []point{{"fsync", "."}}
 	for _, kind := range []string{"backup", "destroyed"} {
 		for _, calls := range []string{"openat", "ftruncate", "write", "fsync", "/^rename"} {
-			points = append(points, point{calls, "." + regionID + "." + n.id + "." + kind + ".partial"})
+			points = append(points, point{calls, "." + regionID + "." + n.ID + "." + kind + ".partial"})
 		}
 	}
 	r.awaitBackup(n)
@@ -141,7 +144,7 @@ func killScheduled(r *run) {
 		t := r.trace(n, p.Calls, []string{filepath.Join(n.backups(), p.File)}, "-e", "inject="+p.Calls+":signal=KILL")
 		r.retry(func() error { return checkEqual("the node is dead", n.proc.dead(), true) })
 		t.detach()
-		r.must(checkEqual("ending", n.proc.ending(), "signal: killed"))
+		r.must(checkEqual("ending", n.proc.ExitStatus(), "signal: killed"))
 		r.checkScheduled(n)
 		r.region.start(n)
 		r.awaitBackup(n)

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 
+	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 )
 
@@ -21,18 +22,19 @@ type command struct {
 }
 
 // launchUnder starts a command with an empty log, under another program such as strace if one is given.
-func (r *run) launchUnder(c command, program ...string) *node {
-	host := &node{log: r.file("command.log", nil)}
-	r.launch(host, slices.Concat(program, c.line))
-	return host
+func (r *run) launchUnder(c command, program ...string) *host {
+	launched := &host{Node: devregion.Node{LogFile: r.file("command.log", nil)}}
+	r.launch(launched, slices.Concat(program, c.line))
+	return launched
 }
 
 // wantExit runs a command, and checks how it ends, such as with "exit status 0". The optional last arguments name a
 // program, such as strace, under which the command runs.
 func (r *run) wantExit(how string, c command, below ...string) {
 	r.Helper()
-	if host := r.launchUnder(c, below...); host.proc.ending() != how {
-		r.Fatalf("%v ended with %s, want %s%s", slices.Concat(below, c.line), host.proc.ending(), how, host.logTail())
+	if launched := r.launchUnder(c, below...); launched.proc.ExitStatus() != how {
+		r.Fatalf("%v ended with %s, want %s%s",
+			slices.Concat(below, c.line), launched.proc.ExitStatus(), how, launched.LogTail())
 	}
 }
 

@@ -28,8 +28,8 @@ type response struct {
 // caller makes requests for one worker and records each.
 type caller struct {
 	name    string
-	nodes   []*node
-	clients map[*node]*client.Client
+	nodes   []*host
+	clients map[*host]*client.Client
 	history *history
 	part    *part
 	rand    *rand.Rand
@@ -37,8 +37,8 @@ type caller struct {
 }
 
 // newCaller returns a caller that has its own connection to each node.
-func newCaller(name string, nodes []*node, h *history, source *rand.Rand) (*caller, error) {
-	c := &caller{name: name, nodes: nodes, history: h, part: h.part(), clients: map[*node]*client.Client{}, rand: source}
+func newCaller(name string, nodes []*host, h *history, source *rand.Rand) (*caller, error) {
+	c := &caller{name: name, nodes: nodes, history: h, part: h.part(), clients: map[*host]*client.Client{}, rand: source}
 	return c, c.signAs(accessKey, secret)
 }
 
@@ -47,7 +47,7 @@ func (c *caller) signAs(id, secret string) error {
 	c.user = id != accessKey
 	for _, n := range c.nodes {
 		one, err := client.New(client.Config{
-			Endpoints: []string{"http://" + n.api}, AccessKeyID: id, Secret: crypto.Secret(secret), Timeout: 20 * time.Second,
+			Endpoints: []string{n.HTTPEndpoint()}, AccessKeyID: id, Secret: crypto.Secret(secret), Timeout: 20 * time.Second,
 		})
 		if err != nil {
 			return err
@@ -67,8 +67,8 @@ func (c *caller) close() {
 var writes atomic.Uint64
 
 // call makes one request to one node. The parameter out, which receives the response, may be nil.
-func (c *caller) call(ctx context.Context, n *node, o op, params map[string]string, out *response) op {
-	o.Worker, o.Node, o.User = c.name, n.id, c.user
+func (c *caller) call(ctx context.Context, n *host, o op, params map[string]string, out *response) op {
+	o.Worker, o.Node, o.User = c.name, n.ID, c.user
 	if o.write() {
 		o.Reason = "write " + strconv.FormatUint(writes.Add(1), 10)
 		given := params
@@ -89,7 +89,7 @@ func (c *caller) call(ctx context.Context, n *node, o op, params map[string]stri
 
 // try sends one request to one node, and records it in the history. It does not record a read that is interrupted
 // because the test run ends.
-func (c *caller) try(ctx context.Context, n *node, o op, params map[string]string, out *response) op {
+func (c *caller) try(ctx context.Context, n *host, o op, params map[string]string, out *response) op {
 	o = c.call(ctx, n, o, params, out)
 	c.record(ctx, o)
 	return o
@@ -103,7 +103,7 @@ func (c *caller) record(ctx context.Context, o op) {
 
 // anywhere sends a request as a real client does. It starts at the given node, and moves on to the next whenever a node
 // is unreachable or unavailable.
-func (c *caller) anywhere(ctx context.Context, first *node, o op, params map[string]string, out *response) op {
+func (c *caller) anywhere(ctx context.Context, first *host, o op, params map[string]string, out *response) op {
 	at := 0
 	for i, n := range c.nodes {
 		if n == first {
@@ -121,7 +121,7 @@ func (c *caller) anywhere(ctx context.Context, first *node, o op, params map[str
 }
 
 // random returns a random node.
-func (c *caller) random() *node { return c.nodes[c.rand.IntN(len(c.nodes))] }
+func (c *caller) random() *host { return c.nodes[c.rand.IntN(len(c.nodes))] }
 
 // pause waits for a random time between half and one and a half times the given duration.
 func (c *caller) pause(ctx context.Context, d time.Duration) {

@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	clusternode "meridian/cluster/node"
+	"meridian/cluster/node"
 	"meridian/cluster/node/clustertest"
+	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
 	"meridian/store"
 )
@@ -38,12 +38,12 @@ func TestClockSteps(t *testing.T) {
 	t.Logf("seed %d", *seed)
 	began := time.Now()
 	nodes := [3]clocks{{began: began}, {began: began}, {began: began}}
-	region := clustertest.New(t, clustertest.Options{Region: regionID, Configure: func(i int, c *clusternode.Config) {
+	region := clustertest.New(t, clustertest.Options{Region: regionID, Configure: func(i int, c *node.Config) {
 		c.Now, c.BootTime = nodes[i].now, nodes[i].bootTime
 	}})
 	h := newHistory()
-	ctx, stop := context.WithCancel(t.Context())
-	var workers sync.WaitGroup
+	workers := harness.NewLoad(t)
+	ctx := workers.Ctx
 	// Each node increments a counter in the description of its own key, and all nodes keep reading all counters.
 	for i := range 3 {
 		key, err := clustertest.CreateKey(ctx, region.Node(i), regionID)
@@ -66,8 +66,7 @@ func TestClockSteps(t *testing.T) {
 			nodes[i].boot.Add(int64(time.Duration(source.IntN(30_000)) * time.Millisecond))
 		}
 	}
-	stop()
-	workers.Wait()
+	workers.Stop()
 	// Every read must have returned a current value. v.bounded is the number of reads that were checked.
 	ops := h.all()
 	v := verify(ops)

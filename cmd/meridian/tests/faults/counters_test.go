@@ -88,7 +88,7 @@ func (l *load) readCounters(ctx context.Context, c *caller) {
 	}
 }
 
-func (l *load) readCounter(ctx context.Context, c *caller, n *node, key string) op {
+func (l *load) readCounter(ctx context.Context, c *caller, n *host, key string) op {
 	out := response{}
 	o := c.call(ctx, n, op{Action: "DescribeKey", Object: key}, map[string]string{"KeyId": key}, &out)
 	if o.Outcome == done {

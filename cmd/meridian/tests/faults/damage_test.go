@@ -15,7 +15,7 @@ import (
 // damage is one way to corrupt the files of a stopped server.
 type damage struct {
 	name string
-	do   func(r *run, n *node, older string) error // takes the path of an earlier copy of the data directory
+	do   func(r *run, n *host, older string) error // takes the path of an earlier copy of the data directory
 	// If the flag refuses is set, the server must not start with these files, because it has lost Raft votes or
 	// acknowledged log entries.
 	refuses bool
@@ -23,30 +23,30 @@ type damage struct {
 	hides bool
 }
 
-func inData(n *node, name string) string { return filepath.Join(n.data, name) }
+func inData(n *host, name string) string { return filepath.Join(n.DataDir, name) }
 
 var damages = []damage{
-	{name: "state deleted", do: func(_ *run, n *node, _ string) error { return os.Remove(inData(n, "state.db")) }},
-	{name: "state truncated", do: func(r *run, n *node, _ string) error { return truncate(r, inData(n, "state.db")) }},
-	{name: "state emptied", do: func(_ *run, n *node, _ string) error { return os.Truncate(inData(n, "state.db"), 0) }},
-	{name: "state older", do: func(_ *run, n *node, older string) error {
+	{name: "state deleted", do: func(_ *run, n *host, _ string) error { return os.Remove(inData(n, "state.db")) }},
+	{name: "state truncated", do: func(r *run, n *host, _ string) error { return truncate(r, inData(n, "state.db")) }},
+	{name: "state emptied", do: func(_ *run, n *host, _ string) error { return os.Truncate(inData(n, "state.db"), 0) }},
+	{name: "state older", do: func(_ *run, n *host, older string) error {
 		return copyFile(filepath.Join(older, "state.db"), inData(n, "state.db"))
 	}},
-	{name: "state with flipped bits", hides: true, do: func(r *run, n *node, _ string) error { return flipBits(r, inData(n, "state.db")) }},
-	{name: "state and snapshots deleted", do: func(_ *run, n *node, _ string) error {
+	{name: "state with flipped bits", hides: true, do: func(r *run, n *host, _ string) error { return flipBits(r, inData(n, "state.db")) }},
+	{name: "state and snapshots deleted", do: func(_ *run, n *host, _ string) error {
 		return errors.Join(os.Remove(inData(n, "state.db")), os.RemoveAll(inData(n, "snapshots")))
 	}},
 	{name: "leftover temporaries", do: leaveTemporaries},
-	{name: "log deleted", refuses: true, do: func(_ *run, n *node, _ string) error { return os.Remove(inData(n, "raft.db")) }},
-	{name: "log emptied", refuses: true, do: func(_ *run, n *node, _ string) error { return os.Truncate(inData(n, "raft.db"), 0) }},
-	{name: "log older", refuses: true, do: func(_ *run, n *node, older string) error {
+	{name: "log deleted", refuses: true, do: func(_ *run, n *host, _ string) error { return os.Remove(inData(n, "raft.db")) }},
+	{name: "log emptied", refuses: true, do: func(_ *run, n *host, _ string) error { return os.Truncate(inData(n, "raft.db"), 0) }},
+	{name: "log older", refuses: true, do: func(_ *run, n *host, older string) error {
 		return copyFile(filepath.Join(older, "raft.db"), inData(n, "raft.db"))
 	}},
-	{name: "log of another node", refuses: true, do: func(r *run, n *node, _ string) error {
+	{name: "log of another node", refuses: true, do: func(r *run, n *host, _ string) error {
 		return copyFile(inData(r.region.without(n)[0], "raft.db"), inData(n, "raft.db"))
 	}},
-	{name: "folder emptied", refuses: true, do: func(_ *run, n *node, _ string) error {
-		return errors.Join(os.RemoveAll(n.data), os.Mkdir(n.data, 0o700))
+	{name: "folder emptied", refuses: true, do: func(_ *run, n *host, _ string) error {
+		return errors.Join(os.RemoveAll(n.DataDir), os.Mkdir(n.DataDir, 0o700))
 	}},
 }
 
@@ -67,13 +67,13 @@ func damageFiles(r *run) {
 			n := r.victim(count)
 			count++
 			older := filepath.Join(r.region.dir, "older")
-			r.must(errors.Join(os.RemoveAll(older), copyDir(n.data, older)))
+			r.must(errors.Join(os.RemoveAll(older), copyDir(n.DataDir, older)))
 			r.runLoadFor(r.between(time.Second, 2*time.Second)) // New writes make the copy outdated.
-			r.withFault(d.name, []*node{n}, func() {
+			r.withFault(d.name, []*host{n}, func() {
 				r.region.kill(n)
 				whole := filepath.Join(r.region.dir, "whole")
 				killed := time.Now()
-				r.must(errors.Join(os.RemoveAll(whole), copyDir(n.data, whole)))
+				r.must(errors.Join(os.RemoveAll(whole), copyDir(n.DataDir, whole)))
 				r.must(d.do(r, n, older))
 				began := time.Now()
 				if !d.refuses {
@@ -86,7 +86,7 @@ func damageFiles(r *run) {
 				}
 				// The server must not serve with the damaged files. It must serve again once its intact files are put back.
 				r.mustNotStart(n, d.name)
-				r.must(errors.Join(os.RemoveAll(n.data), copyDir(whole, n.data)))
+				r.must(errors.Join(os.RemoveAll(n.DataDir), copyDir(whole, n.DataDir)))
 				r.wentBack(n, killed)
 				r.supervise(n, d.name+", undone")
 			})
@@ -100,7 +100,7 @@ func damageFiles(r *run) {
 
 // supervise keeps restarting a server until it is ready. A server that finds corruption in its state exits, and repairs
 // the state at its next start.
-func (r *run) supervise(n *node, after string) {
+func (r *run) supervise(n *host, after string) {
 	r.Helper()
 	deadline := time.Now().Add(waitLimit)
 	for starts := 0; time.Now().Before(deadline) && starts < 8; starts++ {
@@ -108,21 +108,21 @@ func (r *run) supervise(n *node, after string) {
 		var ready bool
 		eventually(time.Until(deadline), func() bool {
 			ready, _ = n.ready()
-			return ready || !n.proc.running()
+			return ready || !n.proc.Running()
 		})
 		if ready {
 			return
 		}
 	}
-	r.Fatalf("%s: %s does not become ready%s", after, n.id, n.logTail())
+	r.Fatalf("%s: %s does not become ready%s", after, n.ID, n.LogTail())
 }
 
 // runWithHiddenDamage runs a server for a while on files with damage that it may not have noticed yet, and restarts it
 // if it exits. It then deletes the server's state, so that no damage remains for later rounds.
-func (r *run) runWithHiddenDamage(n *node, after string) {
+func (r *run) runWithHiddenDamage(n *host, after string) {
 	r.Helper()
 	for end := time.Now().Add(r.between(time.Second, 3*time.Second)); time.Now().Before(end); {
-		if !n.proc.running() {
+		if !n.proc.Running() {
 			r.addResult("damage found in use", "yes")
 			r.supervise(n, after)
 		}
@@ -134,31 +134,31 @@ func (r *run) runWithHiddenDamage(n *node, after string) {
 }
 
 // mustNotStart starts a server, and checks that it never becomes ready.
-func (r *run) mustNotStart(n *node, after string) {
+func (r *run) mustNotStart(n *host, after string) {
 	r.Helper()
 	r.region.start(n)
 	var ready bool
 	eventually(6*time.Second, func() bool {
 		ready, _ = n.ready()
-		return ready || !n.proc.running()
+		return ready || !n.proc.Running()
 	})
 	switch {
 	case ready:
-		r.Errorf("%s: %s serves again under its old id", after, n.id)
-	case n.proc.running():
+		r.Errorf("%s: %s serves again under its old id", after, n.ID)
+	case n.proc.Running():
 		// The server is waiting for the region to admit it as a member, and must serve no request meanwhile.
 		r.mustRefuseOrBeDown(n)
 	}
 	n.proc.kill()
 }
 
-func (r *run) mustRefuseOrBeDown(n *node) {
+func (r *run) mustRefuseOrBeDown(n *host) {
 	r.Helper()
 	c := r.load.caller("outcast")
 	defer c.close()
-	o := c.try(r.load.ctx, n, op{Action: "GenerateDataKey", Object: r.load.stable}, map[string]string{"KeyId": r.load.stable}, nil)
+	o := c.try(r.load.Ctx, n, op{Action: "GenerateDataKey", Object: r.load.stable}, map[string]string{"KeyId": r.load.stable}, nil)
 	if o.Outcome != unreachable && o.Outcome != unavailable {
-		r.Errorf("GenerateDataKey at %s: %s %s, want %s or %s", n.id, o.Outcome, o.Code, unreachable, unavailable)
+		r.Errorf("GenerateDataKey at %s: %s %s, want %s or %s", n.ID, o.Outcome, o.Code, unreachable, unavailable)
 	}
 }
 
@@ -201,7 +201,7 @@ func flipBits(r *run, path string) error {
 }
 
 // leaveTemporaries creates the temporary files that a crash can leave behind.
-func leaveTemporaries(_ *run, n *node, older string) error {
+func leaveTemporaries(_ *run, n *host, older string) error {
 	half, err := os.ReadFile(filepath.Join(older, "state.db"))
 	if err != nil {
 		return err

@@ -18,12 +18,12 @@ const (
 )
 
 // stateFiles returns the paths of a node's Raft log and state database.
-func stateFiles(n *node) []string {
-	return []string{filepath.Join(n.data, "raft.db"), filepath.Join(n.data, "state.db")}
+func stateFiles(n *host) []string {
+	return []string{filepath.Join(n.DataDir, "raft.db"), filepath.Join(n.DataDir, "state.db")}
 }
 
 // victim returns the leader if i is even, and otherwise a random follower.
-func (r *run) victim(i int) *node {
+func (r *run) victim(i int) *host {
 	leader := r.region.leader()
 	if i%2 == 0 {
 		return leader
@@ -38,14 +38,14 @@ func slowDisk(r *run) {
 		delay := r.between(20*time.Millisecond, 200*time.Millisecond)
 		var injected int
 		// Calls to the slow node are allowed to fail, because a follower that cannot keep up gets no read lease.
-		r.withFault("slow disk", []*node{n}, func() {
+		r.withFault("slow disk", []*host{n}, func() {
 			t := r.trace(n, callSync, stateFiles(n), "-e", fmt.Sprintf("inject=%s:delay_exit=%d", callSync, delay.Microseconds()))
 			r.runLoadFor(r.between(2*time.Second, 5*time.Second))
 			t.detach()
 			injected = t.injected()
 		})
 		if injected == 0 {
-			r.Errorf("no sync of %s was delayed", n.id)
+			r.Errorf("no sync of %s was delayed", n.ID)
 		}
 		r.runLoadFor(r.between(200*time.Millisecond, 2*time.Second))
 	}
@@ -58,7 +58,7 @@ func hangDisk(r *run) {
 	for i := range rounds(2, 20) {
 		n := r.victim(i)
 		others := r.region.without(n)
-		r.withFault("hung disk", []*node{n}, func() {
+		r.withFault("hung disk", []*host{n}, func() {
 			before := n.logged(exitMessage)
 			began := time.Now()
 			t := r.trace(n, callSync, stateFiles(n), "-e", "inject="+callSync+":delay_enter=600000000")
@@ -69,10 +69,10 @@ func hangDisk(r *run) {
 			output := eventually(waitLimit, func() bool { return n.logged(exitMessage) > before || n.proc.dead() })
 			took := time.Since(began)
 			t.kill()
-			if output && eventually(5*time.Second, func() bool { return !n.proc.running() }) {
+			if output && eventually(5*time.Second, func() bool { return !n.proc.Running() }) {
 				ended = append(ended, took)
 			} else {
-				r.Errorf("%s keeps running although its disk hangs%s", n.id, n.logTail())
+				r.Errorf("%s keeps running although its disk hangs%s", n.ID, n.LogTail())
 			}
 			n.proc.kill()
 			r.region.start(n)
@@ -99,16 +99,16 @@ func failDisk(r *run) {
 			for range rounds(1, 4) {
 				n := r.victim(i)
 				i++
-				r.withFault(fmt.Sprintf("EIO at %s %d", call, step), []*node{n}, func() {
+				r.withFault(fmt.Sprintf("EIO at %s %d", call, step), []*host{n}, func() {
 					t := r.trace(n, call, stateFiles(n), "-e", fmt.Sprintf("inject=%s:error=EIO:when=%d", call, step))
 					select {
-					case <-n.proc.done:
-						if ending := n.proc.ending(); !strings.HasPrefix(ending, "exit status") || ending == "exit status 0" {
+					case <-n.proc.Done():
+						if ending := n.proc.ExitStatus(); !strings.HasPrefix(ending, "exit status") || ending == "exit status 0" {
 							r.Errorf("%s ended with %s after EIO at %s %d, want a nonzero exit status%s",
-								n.id, ending, call, step, n.logTail())
+								n.ID, ending, call, step, n.LogTail())
 						}
 					case <-time.After(20 * time.Second):
-						r.Errorf("%s keeps running after EIO at %s %d; %d calls failed%s", n.id, call, step, t.injected(), n.logTail())
+						r.Errorf("%s keeps running after EIO at %s %d; %d calls failed%s", n.ID, call, step, t.injected(), n.LogTail())
 						n.proc.kill()
 					}
 					t.detach()

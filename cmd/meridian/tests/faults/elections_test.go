@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"meridian/cmd/meridian/tests/harness"
 )
 
 var electionsTime = flag.Duration("elections.time", 10*time.Minute, "how long TestElectionsOnABusyMachine writes")
@@ -37,7 +39,7 @@ func TestElectionsOnABusyMachine(t *testing.T) {
 	var before, now int
 	var regions sync.WaitGroup
 	regions.Go(func() { t.Run("earlier", func(t *testing.T) { before = countElections(t, *earlier) }) })
-	regions.Go(func() { t.Run("this", func(t *testing.T) { now = countElections(t, *binary) }) })
+	regions.Go(func() { t.Run("this", func(t *testing.T) { now = countElections(t, harness.Binary) }) })
 	regions.Wait()
 	t.Logf("elections in %v: %d with the earlier release, %d with this build", *electionsTime, before, now)
 	if now > before {

@@ -25,9 +25,9 @@ const (
 // could not write its Raft log.
 func mountVolumes(r *run) {
 	for _, n := range r.region.nodes {
-		r.mount(n.data, volumeBytes)
+		r.mount(n.DataDir, volumeBytes)
 	}
-	r.mount(auditDirIn(r.region.nodes[0].data), auditVolumeBytes)
+	r.mount(auditDirIn(r.region.nodes[0].DataDir), auditVolumeBytes)
 }
 
 // mount mounts a tmpfs of the given size on a directory.
@@ -67,7 +67,7 @@ func (r *run) fill(volume string, leave uint64) {
 }
 
 // writeAt sends one write to a node, and returns its result.
-func (r *run) writeAt(c *caller, n *node, key string) op {
+func (r *run) writeAt(c *caller, n *host, key string) op {
 	return c.try(context.Background(), n, op{Action: "EnableKey", Object: key}, map[string]string{"KeyId": key}, nil)
 }
 
@@ -82,7 +82,7 @@ func fullDisk(r *run) {
 		key := r.load.mustCreateKey(c)
 		r.withFault("nearly full leader", nil, func() {
 			began := time.Now()
-			r.fill(leader.data, lowWater/2)
+			r.fill(leader.DataDir, lowWater/2)
 			if !eventually(waitLimit, func() bool { return r.writeAt(c, leader, key).Outcome == unavailable }) {
 				r.Errorf("writes still succeed although free space is below the low-water mark")
 			}
@@ -94,7 +94,7 @@ func fullDisk(r *run) {
 			}
 			r.load.checkEncryptEverywhere(c, expectation{after: "DisableKey", use: key, code: "Rejected.Disabled"})
 			r.runLoadFor(time.Second)
-			r.must(os.Remove(filler(leader.data)))
+			r.must(os.Remove(filler(leader.DataDir)))
 			began = time.Now()
 			if !eventually(waitLimit, func() bool { return r.writeAt(c, leader, key).Outcome == done }) {
 				r.Errorf("writes are still refused after the disk has room again")
@@ -104,10 +104,10 @@ func fullDisk(r *run) {
 
 		leader = r.region.leader()
 		victim := oneOf(r, r.region.without(leader, r.region.nodes[0]))
-		r.withFault("full follower", []*node{victim}, func() {
-			r.fill(victim.data, 0)
+		r.withFault("full follower", []*host{victim}, func() {
+			r.fill(victim.DataDir, 0)
 			r.runLoadFor(r.between(time.Second, 8*time.Second))
-			r.must(os.Remove(filler(victim.data)))
+			r.must(os.Remove(filler(victim.DataDir)))
 			if victim.proc.dead() {
 				r.addResult("followers that ended for want of space", "yes")
 				r.region.start(victim)

@@ -9,16 +9,16 @@ var heartbeats = []time.Duration{300 * time.Millisecond, 500 * time.Millisecond,
 
 // mixHeartbeats gives each server a new random heartbeat timeout whenever it starts.
 func mixHeartbeats(r *run) {
-	r.region.nextHeartbeat = func(n *node) time.Duration {
+	r.region.nextHeartbeat = func(n *host) time.Duration {
 		heartbeat := heartbeats[r.rand.IntN(len(heartbeats))]
-		r.Logf("%s starts with a heartbeat timeout of %v", n.id, heartbeat)
+		r.Logf("%s starts with a heartbeat timeout of %v", n.ID, heartbeat)
 		return heartbeat
 	}
 }
 
 // slowFirstHeartbeat gives the first node the longest heartbeat timeout, and the others the shortest.
 func slowFirstHeartbeat(r *run) {
-	r.region.nextHeartbeat = func(n *node) time.Duration {
+	r.region.nextHeartbeat = func(n *host) time.Duration {
 		if n == r.region.nodes[0] {
 			return heartbeats[len(heartbeats)-1]
 		}
@@ -57,13 +57,13 @@ func disturbMixedRegion(r *run) {
 	}
 }
 
-func (r *run) killAndStart(n *node) {
+func (r *run) killAndStart(n *host) {
 	r.region.kill(n)
 	r.region.start(n)
 }
 
 // transferTo makes a node the leader, without calling the nodes that are cut off.
-func (r *run) transferTo(n *node, cutOff ...*node) {
+func (r *run) transferTo(n *host, cutOff ...*host) {
 	r.Helper()
 	r.retry(func() error {
 		leader := r.region.leader(cutOff...)
@@ -76,12 +76,12 @@ func (r *run) transferTo(n *node, cutOff ...*node) {
 
 // disableWithout cuts a node off, calls the function afterCut, and disables a key through the other nodes. The node
 // that is cut off must not use that key once DisableKey has returned.
-func (r *run) disableWithout(victim *node, afterCut func()) {
+func (r *run) disableWithout(victim *host, afterCut func()) {
 	r.Helper()
 	c := r.load.caller("disable")
 	defer c.close()
 	key := r.load.mustCreateKey(c)
-	r.withFault("cut off", []*node{victim}, func() {
+	r.withFault("cut off", []*host{victim}, func() {
 		r.must(r.region.links.isolate(victim))
 		afterCut()
 		other := r.region.without(victim)[0]
@@ -91,7 +91,7 @@ func (r *run) disableWithout(victim *node, afterCut func()) {
 		})
 		params := map[string]string{"KeyId": key, "Plaintext": plaintext}
 		if o := c.try(r.Context(), victim, op{Action: "Encrypt", Object: key}, params, nil); o.Outcome == done {
-			r.Errorf("%s encrypted after DisableKey had returned", victim.id)
+			r.Errorf("%s encrypted after DisableKey had returned", victim.ID)
 		}
 		r.region.links.heal()
 		r.region.waitReady(r.region.nodes...)

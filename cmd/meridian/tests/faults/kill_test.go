@@ -30,7 +30,7 @@ func killLeader(r *run) {
 	for i := range rounds(3, 60) {
 		leader := r.region.leader()
 		others := r.region.without(leader)
-		r.withFault("kill leader", []*node{leader}, func() {
+		r.withFault("kill leader", []*host{leader}, func() {
 			r.region.kill(leader)
 			took := r.probeWrites(others)
 			held = append(held, took...)
@@ -65,7 +65,7 @@ func killFollower(r *run) {
 		leader := r.region.leader()
 		others := r.region.without(leader)
 		victim := others[r.rand.IntN(len(others))]
-		r.withFault("kill follower", []*node{victim}, func() {
+		r.withFault("kill follower", []*host{victim}, func() {
 			r.region.kill(victim)
 			stalls = append(stalls, r.probeWrites(r.region.without(victim))...)
 			time.Sleep(r.between(0, time.Second))
@@ -129,7 +129,7 @@ func killTwo(r *run) {
 }
 
 // mustRefuse checks that a node is unavailable. The node must have been isolated for longer than a lease.
-func (r *run) mustRefuse(n *node) {
+func (r *run) mustRefuse(n *host) {
 	c := r.load.caller("alone")
 	defer c.close()
 	for range 5 {
@@ -137,7 +137,7 @@ func (r *run) mustRefuse(n *node) {
 			map[string]string{"KeyId": r.load.stable}, nil)
 		if o.Outcome != unavailable {
 			r.Errorf("%s has been isolated for longer than a lease, and responded %s %s, want %s",
-				n.id, o.Outcome, o.Code, unavailable)
+				n.ID, o.Outcome, o.Code, unavailable)
 		}
 	}
 }
@@ -147,7 +147,7 @@ func restartRolling(r *run) {
 	var stalls []time.Duration
 	for range rounds(1, 15) {
 		for _, n := range r.region.nodes {
-			r.withFault("restart", []*node{n}, func() {
+			r.withFault("restart", []*host{n}, func() {
 				stopped := make(chan struct{})
 				go func() {
 					defer close(stopped)

@@ -18,11 +18,11 @@ import (
 // connections that A dials, and downstream on those that B dials. A cut drops data silently, as a network does.
 // Open connections break when the cut heals, as they would after long packet loss.
 type links struct {
-	nodes   []*node
+	nodes   []*host
 	proxies map[[2]string]*toxiproxy.Proxy
 }
 
-func newLinks(nodes []*node) (*links, error) {
+func newLinks(nodes []*host) (*links, error) {
 	server := toxiproxy.NewServer(toxiproxy.NewMetricsContainer(nil), zerolog.Nop())
 	l := &links{nodes: nodes, proxies: map[[2]string]*toxiproxy.Proxy{}}
 	for _, from := range nodes {
@@ -30,12 +30,12 @@ func newLinks(nodes []*node) (*links, error) {
 			if from == to {
 				continue
 			}
-			p := toxiproxy.NewProxy(server, from.id+"-"+to.id, "127.0.0.1:0", to.cluster)
+			p := toxiproxy.NewProxy(server, from.ID+"-"+to.ID, "127.0.0.1:0", to.Cluster)
 			if err := p.Start(); err != nil {
 				l.close()
 				return nil, err
 			}
-			l.proxies[[2]string{from.id, to.id}] = p
+			l.proxies[[2]string{from.ID, to.ID}] = p
 		}
 	}
 	return l, nil
@@ -48,27 +48,27 @@ func (l *links) close() {
 }
 
 // address returns the address of the proxy through which one node reaches another.
-func (l *links) address(from, to *node) string { return l.proxies[[2]string{from.id, to.id}].Listen }
+func (l *links) address(from, to *host) string { return l.proxies[[2]string{from.ID, to.ID}].Listen }
 
 // toxic adds a Toxiproxy fault (a "toxic") of the given type to the traffic from one node to another.
-func (l *links) toxic(from, to *node, name, attributes string) error {
+func (l *links) toxic(from, to *host, name, attributes string) error {
 	for _, half := range []struct {
 		key    [2]string
 		stream string
-	}{{[2]string{from.id, to.id}, "upstream"}, {[2]string{to.id, from.id}, "downstream"}} {
+	}{{[2]string{from.ID, to.ID}, "upstream"}, {[2]string{to.ID, from.ID}, "downstream"}} {
 		text := fmt.Sprintf(`{"type": %q, "stream": %q, "attributes": {%s}}`, name, half.stream, attributes)
 		if _, err := l.proxies[half.key].Toxics.AddToxicJson(strings.NewReader(text)); err != nil {
-			return fmt.Errorf("%s to %s: %w", from.id, to.id, err)
+			return fmt.Errorf("%s to %s: %w", from.ID, to.ID, err)
 		}
 	}
 	return nil
 }
 
 // cut drops everything that goes from one node to another.
-func (l *links) cut(from, to *node) error { return l.toxic(from, to, "timeout", `"timeout": 0`) }
+func (l *links) cut(from, to *host) error { return l.toxic(from, to, "timeout", `"timeout": 0`) }
 
 // isolate cuts a node off from all others, both ways.
-func (l *links) isolate(n *node) error {
+func (l *links) isolate(n *host) error {
 	for _, other := range l.nodes {
 		if other == n {
 			continue
@@ -84,9 +84,9 @@ func (l *links) isolate(n *node) error {
 }
 
 // redirect redirects the proxies in front of a node to another address, and breaks their open connections.
-func (l *links) redirect(to *node, address string) error {
+func (l *links) redirect(to *host, address string) error {
 	for key, p := range l.proxies {
-		if key[1] == to.id {
+		if key[1] == to.ID {
 			if err := p.Update(&toxiproxy.Proxy{Listen: p.Listen, Upstream: address, Enabled: true}); err != nil {
 				return err
 			}

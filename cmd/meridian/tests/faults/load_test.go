@@ -11,18 +11,18 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"meridian/cmd/meridian/tests/harness"
 )
 
 // load holds the client workers that call the region throughout a scenario, and their results.
 type load struct {
+	*harness.Load
 	t       testing.TB
 	region  *region
 	history *history
 	seed    uint64
 
-	ctx     context.Context
-	stop    context.CancelFunc
-	workers sync.WaitGroup
 	streams uint64
 
 	stable   string // a key that nothing changes
@@ -52,9 +52,7 @@ var light = sizes{writers: 2, readers: 2, crypto: 1, trials: 2, contenders: 1}
 var trickle = sizes{writers: 1}
 
 func newLoad(t testing.TB, r *region, seed uint64) *load {
-	l := &load{t: t, region: r, history: newHistory(), seed: seed, counters: &counters{}}
-	l.ctx, l.stop = context.WithCancel(context.Background())
-	return l
+	return &load{Load: harness.NewLoad(t), t: t, region: r, history: newHistory(), seed: seed, counters: &counters{}}
 }
 
 // caller returns a new caller with its own random source.
@@ -78,7 +76,7 @@ func (l *load) begin(s sizes) {
 	defer setup.close()
 	l.stable = l.mustCreateKey(setup)
 	out := response{}
-	sealed := setup.anywhere(l.ctx, setup.random(), op{Action: "Encrypt", Object: l.stable},
+	sealed := setup.anywhere(l.Ctx, setup.random(), op{Action: "Encrypt", Object: l.stable},
 		map[string]string{"KeyId": l.stable, "Plaintext": plaintext}, &out)
 	if sealed.Outcome != done {
 		l.t.Fatalf("Encrypt returned %+v, want success", sealed)
@@ -88,9 +86,9 @@ func (l *load) begin(s sizes) {
 	start := func(count int, name string, work func(ctx context.Context, c *caller)) {
 		for i := range count {
 			c := l.caller(name + strconv.Itoa(i))
-			l.workers.Go(func() {
+			l.Go(func() {
 				defer c.close()
-				work(l.ctx, c)
+				work(l.Ctx, c)
 			})
 		}
 	}
@@ -99,22 +97,16 @@ func (l *load) begin(s sizes) {
 	start(s.trials, "trial", l.tryVisibility)
 	start(s.contenders, "contender", l.contend)
 	for _, n := range l.region.hosts() {
-		start(s.crypto, "crypto-"+n.id+"-", func(ctx context.Context, c *caller) { l.pinnedCrypto(ctx, c, n) })
+		start(s.crypto, "crypto-"+n.ID+"-", func(ctx context.Context, c *caller) { l.pinnedCrypto(ctx, c, n) })
 	}
 	start(s.crypto, "roaming", l.roamingCrypto)
-}
-
-// end stops the workers and waits for them.
-func (l *load) end() {
-	l.stop()
-	l.workers.Wait()
 }
 
 var plaintext = base64.StdEncoding.EncodeToString([]byte("sealed before the fault"))
 
 // mustCreateKey creates a key, retrying until it succeeds.
 func (l *load) mustCreateKey(c *caller) string {
-	id, ok := l.createKey(l.ctx, c, "")
+	id, ok := l.createKey(l.Ctx, c, "")
 	if !ok {
 		l.t.Fatal("the run ended before a key could be created")
 	}
@@ -150,7 +142,7 @@ func (l *load) check(ctx context.Context, o op) {
 }
 
 // pinnedCrypto keeps encrypting and decrypting on one node. It shows how faults elsewhere affect that node's clients.
-func (l *load) pinnedCrypto(ctx context.Context, c *caller, n *node) {
+func (l *load) pinnedCrypto(ctx context.Context, c *caller, n *host) {
 	for i := 0; ctx.Err() == nil; i++ {
 		if !n.vacant.Load() {
 			l.oneCrypto(i, func(o op, params map[string]string, out *response) op { return c.try(ctx, n, o, params, out) })

@@ -12,7 +12,7 @@ import (
 	"meridian/cluster/node/settings"
 )
 
-func (n *node) voter() settings.Voter { return settings.Voter{ID: n.id, Address: n.cluster} }
+func (n *host) voter() settings.Voter { return settings.Voter{ID: n.ID, Address: n.Cluster} }
 
 // takeConfigurationBack checks that a node forgets a Raft configuration that was never committed. It kills the leader,
 // and appends to its log a configuration that omits one follower. The next leader overwrites that entry. The former
@@ -23,8 +23,8 @@ func takeConfigurationBack(r *run) {
 		lost, gone, kept := r.leaderAndFollowers()
 		r.withFault("configuration taken back", r.region.nodes, func() {
 			r.region.kill(lost)
-			r.must(clustertest.AppendUncommitted(lost.data, clustertest.Configuration(lost.voter(), gone.voter())))
-			r.probeWrites([]*node{kept})
+			r.must(clustertest.AppendUncommitted(lost.DataDir, clustertest.Configuration(lost.voter(), gone.voter())))
+			r.probeWrites([]*host{kept})
 			r.startAndWait(lost)
 			r.writeMany(200)
 			r.region.stop(lost) // A clean stop takes a snapshot, and compacts the log.
@@ -51,9 +51,9 @@ func sendLateSnapshot(r *run) {
 			r.region.kill(leader) // The snapshot below simulates a message that this leader still had in flight.
 			file := func(name string) string { return filepath.Join(r.region.dir, name) }
 			r.must(clustertest.SendSnapshot(transport.Config{
-				Region: regionID, NodeID: leader.id, Address: "127.0.0.1:0", Advertise: leader.cluster,
-				CertFile: file(leader.id + ".crt"), KeyFile: file(leader.id + ".key"), CAFile: file("ca.pem"),
-			}, uint64(term), away.data, follower.voter(), 0))
+				Region: regionID, NodeID: leader.ID, Address: "127.0.0.1:0", Advertise: leader.Cluster,
+				CertFile: file(leader.ID + ".crt"), KeyFile: file(leader.ID + ".key"), CAFile: file("ca.pem"),
+			}, uint64(term), away.DataDir, follower.voter(), 0))
 			r.region.kill(follower)
 			r.startAndWait(follower, away)
 			r.startAndWait(leader)

@@ -38,12 +38,12 @@ package faults
 
 import (
 	"flag"
-	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
+
+	"meridian/cmd/meridian/tests/harness"
 )
 
 // The flags of the suite.
@@ -52,35 +52,20 @@ var (
 	safety = flag.Bool("faults.safety", false, "check only safety, and not the times and availability that depend on the machine's speed")
 	share  = flag.Float64("faults.share", 1, "share of the rounds of the long form that are run")
 	seed   = flag.Uint64("faults.seed", 0, "seed of the random choices; 0: a new one, which is printed")
-	binary = flag.String("faults.binary", "", "the meridian binary; empty: built here")
 	keep   = flag.String("faults.keep", filepath.Join(os.TempDir(), "meridian-faults"),
 		"directory for histories and server logs of failed runs")
 	results = flag.String("faults.results", "", "file to which the result of each scenario is appended, as a line of JSON")
 )
 
 func TestMain(m *testing.M) {
+	flag.StringVar(&harness.Binary, "faults.binary", "", "the meridian binary; empty: built here")
 	flag.Parse()
-	os.Exit(runSuite(m))
-}
-
-func runSuite(m *testing.M) int {
 	if *seed == 0 {
 		*seed = uint64(time.Now().UnixNano())
 	}
-	if *binary == "" {
-		dir, err := os.MkdirTemp("", "meridian-faults-bin-")
-		if err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			return 1
-		}
-		defer os.RemoveAll(dir)
-		*binary = filepath.Join(dir, "meridian")
-		build := exec.Command("go", "build", "-o", *binary, "meridian/cmd/meridian")
-		build.Stdout, build.Stderr = os.Stderr, os.Stderr
-		if err := build.Run(); err != nil {
-			fmt.Fprintln(os.Stderr, "building the server:", err)
-			return 1
-		}
+	// The traced child of TestMigrationSyncs must create no files but those of its migration.
+	if os.Getenv(movingIn) != "" {
+		os.Exit(m.Run())
 	}
-	return m.Run()
+	os.Exit(harness.Main(m))
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 
+	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 )
 
@@ -52,7 +53,7 @@ func killCommands(r *run) {
 			return points
 		}
 		r.killInit(round, some(initPoints))
-		r.withFault("kill join", []*node{n}, func() {
+		r.withFault("kill join", []*host{n}, func() {
 			if round > 0 {
 				r.remove(n)
 			}
@@ -84,24 +85,26 @@ func (r *run) pointsOf(round int, all []point) (points []point) {
 // "init" finish, and checks that the region's default key encrypts.
 func (r *run) killInit(round int, points []point) {
 	ports := freePorts(r, 4)
-	n := &node{id: "founder", joins: round, api: ports[0], https: ports[1], cluster: ports[2], ops: ports[3]}
-	r.killAt(points, n, "", append([]string{*binary, "init"}, r.newHost(n)...))
+	founder := devregion.Node{ID: "founder", HTTP: ports[0], API: ports[1], Cluster: ports[2], Ops: ports[3]}
+	n := &host{Node: founder, joins: round}
+	r.killAt(points, n, "", append([]string{harness.Binary, "init"}, r.newHost(n)...))
 	defer n.proc.kill()
-	_, err := meridian([]string{"HOME=" + r.region.dir, "MERIDIAN_DIR=" + filepath.Dir(n.config)}, "encrypt", "alias/default", "hello")
+	env := []string{"HOME=" + r.region.dir, "MERIDIAN_DIR=" + filepath.Dir(n.ConfigFile)}
+	_, err := meridian(env, "encrypt", "alias/default", "hello")
 	r.must(err)
 }
 
 // killRejoin runs "join --rejoin" for a node, and kills the command at each of the given system calls in turn. It then
 // lets the command finish. The region must give the node its old id with the suffix "-2". Any other id would show that
 // one of the killed commands had left an extra member behind.
-func (r *run) killRejoin(n *node, points []point) {
+func (r *run) killRejoin(n *host, points []point) {
 	old := n.member
-	oldData := n.data
-	dir := filepath.Dir(n.config)
+	oldData := n.DataDir
+	dir := filepath.Dir(n.ConfigFile)
 	r.region.vacate(n)
 	r.region.stop(n)
 	n.become(dir, old+"-2")
-	r.killAt(points, n, old, []string{*binary, "join", r.token(), "--dir", dir, "--rejoin"})
+	r.killAt(points, n, old, []string{harness.Binary, "join", r.token(), "--dir", dir, "--rejoin"})
 	r.region.occupy(n)
 	r.awaitMembers()
 	r.expectAuditRecord("AddMember", n)
@@ -114,17 +117,17 @@ func (r *run) killRejoin(n *node, points []point) {
 
 // killAt runs a command line once for each of the given system calls, and kills it at that call. It then runs the
 // command to completion.
-func (r *run) killAt(points []point, n *node, old string, line []string) {
+func (r *run) killAt(points []point, n *host, old string, line []string) {
 	r.Helper()
 	for _, p := range points {
 		p.File = strings.NewReplacer("NEW", n.member, "OLD", old).Replace(p.File)
-		r.launch(n, append(p.strace(filepath.Dir(n.config), "KILL"), line...))
-		if !eventually(waitLimit, func() bool { return !n.proc.running() || n.finished() }) || n.proc.running() {
+		r.launch(n, append(p.strace(filepath.Dir(n.ConfigFile), "KILL"), line...))
+		if !eventually(waitLimit, func() bool { return !n.proc.Running() || n.finished() }) || n.proc.Running() {
 			_ = syscall.Kill(-n.proc.pid, syscall.SIGKILL) // both strace and the traced command
-			r.Fatalf("%s of %s never reached the kill point %v%s", line[1], n.member, p, n.logTail())
+			r.Fatalf("%s of %s never reached the kill point %v%s", line[1], n.member, p, n.LogTail())
 		}
-		if n.proc.ending() != "signal: killed" {
-			r.Fatalf("%s of %s ended with %s before %v%s", line[1], n.member, n.proc.ending(), p, n.logTail())
+		if n.proc.ExitStatus() != "signal: killed" {
+			r.Fatalf("%s of %s ended with %s before %v%s", line[1], n.member, n.proc.ExitStatus(), p, n.LogTail())
 		}
 	}
 	r.launch(n, line)
@@ -132,7 +135,7 @@ func (r *run) killAt(points []point, n *node, old string, line []string) {
 }
 
 // wantAuditLogOf checks that a node has inherited the audit log of the previous node on its host.
-func (r *run) wantAuditLogOf(former string, n *node) {
+func (r *run) wantAuditLogOf(former string, n *host) {
 	r.Helper()
-	r.must(checkEqual("chains of "+former+" at "+n.member, len(r.glob(auditDirIn(n.data), former+".*")), 1))
+	r.must(checkEqual("chains of "+former+" at "+n.member, len(r.glob(auditDirIn(n.DataDir), former+".*")), 1))
 }

@@ -50,7 +50,7 @@ func killInSteps(r *run) {
 
 // killInStep kills the leader, or the node whose role changes, during one step of a membership change. It reports
 // whether the kill came in time: after the leader logged the step, and before a surviving node showed it as complete.
-func (r *run) killInStep(s step, n *node, ofLeader bool) (hit bool) {
+func (r *run) killInStep(s step, n *host, ofLeader bool) (hit bool) {
 	leader := r.before(s, n)
 	r.withFault("kill at "+s.name, r.region.hosts(), func() {
 		next := r.watchFor(s)
@@ -76,7 +76,7 @@ func (r *run) killInStep(s step, n *node, ofLeader bool) (hit bool) {
 
 // before prepares a host for the given step. It joins, promotes, demotes or removes the host, until the host has the
 // role from which the step starts. For the step "hand over", it also makes the host the leader. It returns the leader.
-func (r *run) before(s step, n *node) *node {
+func (r *run) before(s step, n *host) *host {
 	for n.role() != s.from {
 		switch {
 		case n.role() == removed:
@@ -99,7 +99,7 @@ func (r *run) before(s step, n *node) *node {
 // begin starts the membership change that contains the given step, for host n. It slows the network, and then sends one
 // join or SetNodeRole request to the node in its last parameter. Call the returned function after killing a node. It
 // restarts that node, and waits for the request to end.
-func (r *run) begin(s step, n, at *node) (finish func(victim *node)) {
+func (r *run) begin(s step, n, at *host) (finish func(victim *host)) {
 	r.must(r.region.links.slow(stepDelay, 0))
 	if s.from == removed {
 		return r.beginJoin(n, at)
@@ -112,7 +112,7 @@ func (r *run) begin(s step, n, at *node) (finish func(victim *node)) {
 		}
 	})
 	r.Cleanup(asking.Wait)
-	return func(victim *node) {
+	return func(victim *host) {
 		asking.Wait()
 		r.region.start(victim)
 		n.nonVoter = false
@@ -123,10 +123,10 @@ func (r *run) begin(s step, n, at *node) (finish func(victim *node)) {
 	}
 }
 
-func (r *run) beginJoin(n, at *node) (finish func(victim *node)) {
-	line := r.joinLine(n, "--non-voter", "--via", at.cluster)
+func (r *run) beginJoin(n, at *host) (finish func(victim *host)) {
+	line := r.joinLine(n, "--non-voter", "--via", at.Cluster)
 	r.launch(n, line)
-	return func(victim *node) {
+	return func(victim *host) {
 		if victim == n {
 			r.launch(n, line)
 		} else {
@@ -139,23 +139,23 @@ func (r *run) beginJoin(n, at *node) (finish func(victim *node)) {
 
 // watchFor returns a function that waits until a leader logs that it is making the given step of a membership change.
 // That function returns the leader and the node whose role changes.
-func (r *run) watchFor(s step) func() (leader, concerned *node) {
+func (r *run) watchFor(s step) func() (leader, concerned *host) {
 	line := regexp.MustCompile(`changing the membership.*step\W+` + s.name + `\W+member\W+(\w+)\W`)
-	read := func(n *node) []byte {
-		text, err := os.ReadFile(n.log)
+	read := func(n *host) []byte {
+		text, err := os.ReadFile(n.LogFile)
 		r.must(err)
 		return text
 	}
-	known := map[*node]int{}
+	known := map[*host]int{}
 	for _, n := range r.region.nodes {
 		known[n] = len(read(n))
 	}
-	return func() (leader, concerned *node) {
+	return func() (leader, concerned *host) {
 		if !eventually(waitLimit, func() bool {
 			for n, size := range known {
 				if found := line.FindSubmatch(read(n)[size:]); found != nil {
 					leader = n
-					concerned = filterNodes(r.region.hosts(), func(h *node) bool { return h.member == string(found[1]) })[0]
+					concerned = filterNodes(r.region.hosts(), func(h *host) bool { return h.member == string(found[1]) })[0]
 				}
 			}
 			return leader != nil

@@ -21,6 +21,7 @@ import (
 	"meridian/cluster/migrate/rowdir"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/migrate/undo"
+	"meridian/cmd/meridian/tests/harness"
 )
 
 // movingIn is the name of an environment variable. If that is set, this test binary runs the migration in the directory
@@ -125,7 +126,7 @@ func (m mover) traced(t *testing.T) *diskModel {
 		t.Fatal(err)
 	}
 	test, sub, _ := strings.Cut(t.Name(), "/")
-	args := append(traceMove(m.at("log")), self, "-test.run", "^"+test+"$/^"+sub+"$", "-faults.binary", *binary)
+	args := append(traceMove(m.at("log")), self, "-test.run", "^"+test+"$/^"+sub+"$", "-faults.binary", harness.Binary)
 	c := exec.CommandContext(t.Context(), args[0], args[1:]...)
 	c.Env = append(os.Environ(), movingIn+"="+string(m), "TMPDIR="+m.at("tmp"))
 	if out, err := c.CombinedOutput(); err != nil {

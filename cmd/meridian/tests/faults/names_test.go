@@ -26,14 +26,14 @@ func useNames(r *run) {
 	})
 	r.must(syscall.Mount(r.file("resolv.conf", []byte("nameserver 127.0.0.1\n")), "/etc/resolv.conf", "", syscall.MS_BIND, ""))
 	for _, n := range r.region.nodes {
-		text, err := os.ReadFile(n.config)
+		text, err := os.ReadFile(n.ConfigFile)
 		r.must(err)
 		config := string(text)
 		for _, other := range r.region.without(n) {
 			address := r.region.links.address(n, other)
-			config = strings.ReplaceAll(config, address, other.id+".kms.test:"+portOf(address))
+			config = strings.ReplaceAll(config, address, other.ID+".kms.test:"+portOf(address))
 		}
-		r.file(filepath.Base(n.config), []byte(config))
+		r.file(filepath.Base(n.ConfigFile), []byte(config))
 	}
 }
 
@@ -73,7 +73,7 @@ func silenceNames(r *run) {
 	for range rounds(1, 10) {
 		r.runLoadFor(2 * leaseLength) // Each node has dialed the others.
 		leader := r.region.leader()
-		r.withFault("silent name server", []*node{leader}, func() {
+		r.withFault("silent name server", []*host{leader}, func() {
 			r.namesSilent.Store(true)
 			// Break the connections between the followers, so that they have to dial each other without DNS.
 			followers := r.region.without(leader)

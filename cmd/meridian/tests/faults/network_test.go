@@ -10,7 +10,7 @@ func cutLeader(r *run) {
 	var resumed []time.Duration
 	for range rounds(1, 30) {
 		leader := r.region.leader()
-		r.withFault("cut off leader", []*node{leader}, func() {
+		r.withFault("cut off leader", []*host{leader}, func() {
 			r.must(r.region.links.isolate(leader))
 			alone := time.Now().Add(leaseLength + leaseMargin)
 			took := r.probeWrites(r.region.without(leader))
@@ -35,7 +35,7 @@ func cutFollower(r *run) {
 	for range rounds(1, 30) {
 		leader := r.region.leader()
 		victim := r.region.without(leader)[r.rand.IntN(2)]
-		r.withFault("cut off follower", []*node{victim}, func() {
+		r.withFault("cut off follower", []*host{victim}, func() {
 			r.must(r.region.links.isolate(victim))
 			alone := time.Now().Add(leaseLength + leaseMargin)
 			stalls = append(stalls, r.probeWrites(r.region.without(victim))...)
@@ -57,7 +57,7 @@ func cutOneWay(r *run) {
 	for range rounds(3, 60) {
 		from := r.region.nodes[r.rand.IntN(3)]
 		to := r.region.without(from)[r.rand.IntN(2)]
-		r.withFault("cut one way", []*node{from, to}, func() {
+		r.withFault("cut one way", []*host{from, to}, func() {
 			r.must(r.region.links.cut(from, to))
 			r.runLoadFor(r.between(500*time.Millisecond, 5*time.Second))
 			r.region.links.heal()

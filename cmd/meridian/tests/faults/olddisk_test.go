@@ -18,6 +18,7 @@ import (
 	"meridian/cluster/audit/auditlog"
 	verifier "meridian/cluster/audit/verify"
 	"meridian/cluster/node/clustertest"
+	"meridian/cmd/meridian/tests/harness"
 )
 
 const (
@@ -26,14 +27,14 @@ const (
 )
 
 // leaderAndFollowers returns the leader and the followers.
-func (r *run) leaderAndFollowers() (leader, second, third *node) {
+func (r *run) leaderAndFollowers() (leader, second, third *host) {
 	leader = r.region.leader()
 	others := r.region.without(leader)
 	return leader, others[0], others[1]
 }
 
 // startAndWait starts servers, and waits until they are ready.
-func (r *run) startAndWait(nodes ...*node) {
+func (r *run) startAndWait(nodes ...*host) {
 	r.Helper()
 	r.region.start(nodes...)
 	r.region.waitReady(nodes...)
@@ -41,16 +42,16 @@ func (r *run) startAndWait(nodes ...*node) {
 
 // startAndAwaitAdmission starts servers, and waits until their peers have checked them for a rolled-back disk and
 // admitted them.
-func (r *run) startAndAwaitAdmission(nodes ...*node) {
+func (r *run) startAndAwaitAdmission(nodes ...*host) {
 	r.Helper()
-	before := map[*node]int{}
+	before := map[*host]int{}
 	for _, n := range nodes {
 		before[n] = n.logged(admittedMessage)
 	}
 	r.region.start(nodes...)
 	for _, n := range nodes {
 		if !eventually(waitLimit, func() bool { return n.logged(admittedMessage) > before[n] }) {
-			r.Fatalf("%s is not admitted%s", n.id, n.logTail())
+			r.Fatalf("%s is not admitted%s", n.ID, n.LogTail())
 		}
 	}
 }
@@ -62,58 +63,58 @@ type savedDir struct {
 }
 
 // save copies a server's data directory while the process is paused, like a disk snapshot.
-func (r *run) save(n *node) savedDir {
-	saved := savedDir{filepath.Join(r.TempDir(), n.id), time.Now()}
+func (r *run) save(n *host) savedDir {
+	saved := savedDir{filepath.Join(r.TempDir(), n.ID), time.Now()}
 	n.proc.signal(syscall.SIGSTOP)
 	defer n.proc.signal(syscall.SIGCONT)
-	r.must(copyDir(n.data, saved.dir))
+	r.must(copyDir(n.DataDir, saved.dir))
 	return saved
 }
 
 // restore kills a server, and rolls its data directory back to a saved copy.
-func (r *run) restore(n *node, saved savedDir) {
+func (r *run) restore(n *host, saved savedDir) {
 	r.region.kill(n)
-	r.must(errors.Join(os.RemoveAll(n.data), copyDir(saved.dir, n.data)))
+	r.must(errors.Join(os.RemoveAll(n.DataDir), copyDir(saved.dir, n.DataDir)))
 	r.wentBack(n, saved.time)
 }
 
 // waitForStatus waits until the output of "meridian status" for a node contains a text.
-func (r *run) waitForStatus(at *node, text string) {
+func (r *run) waitForStatus(at *host, text string) {
 	r.Helper()
 	var out []byte
 	if !eventually(waitLimit, func() bool {
-		out, _ = exec.Command(*binary, "status", "--ops", "http://"+at.ops).CombinedOutput() // exit code 5 during an outage
+		out, _ = exec.Command(harness.Binary, "status", "--ops", at.OpsURL()).CombinedOutput() // exit code 5 during an outage
 		return strings.Contains(string(out), text)
 	}) {
-		r.Fatalf("status at %s does not say %q:\n%s", at.id, text, out)
+		r.Fatalf("status at %s does not say %q:\n%s", at.ID, text, out)
 	}
 }
 
 // wantPositiveMetric checks that a metric is above zero.
-func (r *run) wantPositiveMetric(n *node, name string) {
+func (r *run) wantPositiveMetric(n *host, name string) {
 	r.Helper()
 	if value, _ := n.metric(name); value <= 0 {
-		r.Errorf("%s of %s is %v; want more than 0", name, n.id, value)
+		r.Errorf("%s of %s is %v; want more than 0", name, n.ID, value)
 	}
 }
 
 // mustNotElect checks that neither of two servers becomes leader before a deadline.
-func (r *run) mustNotElect(one, other *node, deadline time.Time) {
+func (r *run) mustNotElect(one, other *host, deadline time.Time) {
 	r.Helper()
 	if eventually(time.Until(deadline), func() bool { return one.leads() || other.leads() }) {
-		r.Fatalf("%s and %s elect a leader that lacks acknowledged writes", one.id, other.id)
+		r.Fatalf("%s and %s elect a leader that lacks acknowledged writes", one.ID, other.ID)
 	}
 }
 
 // awaitRollbackOrLeader waits until the node old reports that its disk was rolled back, or either node becomes the
 // leader. On a busy machine, the start of the two nodes can take much longer than an election.
-func (r *run) awaitRollbackOrLeader(old, other *node) {
+func (r *run) awaitRollbackOrLeader(old, other *host) {
 	r.Helper()
 	if !eventually(waitLimit, func() bool {
 		refuses, _ := old.metric(oldDiskMetric)
 		return refuses > 0 || old.leads() || other.leads()
 	}) {
-		r.Fatalf("%s does not report its rolled-back disk%s", old.id, old.logTail())
+		r.Fatalf("%s does not report its rolled-back disk%s", old.ID, old.LogTail())
 	}
 }
 
@@ -129,7 +130,7 @@ func restoreOldDisk(r *run) {
 			r.startAndWait(old)
 			r.awaitWitness(old, witness)
 			r.region.stop(away)
-			r.probeWrites([]*node{witness})
+			r.probeWrites([]*host{witness})
 			r.region.kill(witness)
 			r.restore(old, saved)
 			// In every second round, the former leader is running but cut off, instead of being down.
@@ -141,8 +142,8 @@ func restoreOldDisk(r *run) {
 			r.region.start(away, old)
 			r.awaitRollbackOrLeader(old, away)
 			r.mustNotElect(away, old, time.Now().Add(3500*time.Millisecond)) // long enough for an election
-			r.waitForStatus(away, old.id+" is not admitted: this node's disk was rolled back")
-			r.waitForStatus(old, "Start "+witness.id+" at "+witness.cluster)
+			r.waitForStatus(away, old.ID+" is not admitted: this node's disk was rolled back")
+			r.waitForStatus(old, "Start "+witness.ID+" at "+witness.Cluster)
 			r.wantPositiveMetric(old, oldDiskMetric)
 			r.region.links.heal()
 			if !late {
@@ -161,11 +162,11 @@ func restoreOldDisk(r *run) {
 
 // awaitWitness waits until the second node has stored an audit checkpoint that the first node has signed since its last
 // start. "audit verify" needs that copy to detect a later rollback of the first node's disk.
-func (r *run) awaitWitness(of, witness *node) {
+func (r *run) awaitWitness(of, witness *host) {
 	r.Helper()
 	r.retry(func() error {
 		held, err := auditlog.ReadCheckpoints(r.lastChain(witness))
-		return cmp.Or(err, checkEqual(witness.id+" holds a new checkpoint of "+of.id,
+		return cmp.Or(err, checkEqual(witness.ID+" holds a new checkpoint of "+of.ID,
 			slices.ContainsFunc(held, func(c auditlog.Checkpoint) bool {
 				return auditlog.NodeOf(c.Stream.Chain) == of.member && c.Time.After(of.proc.began)
 			}), true))
@@ -206,7 +207,7 @@ func restoreLeader(r *run) {
 		r.withFault("old disk of a leader", r.region.nodes, func() {
 			saved := r.save(old)
 			r.region.stop(away)
-			r.probeWrites([]*node{old})
+			r.probeWrites([]*host{old})
 			r.region.kill(witness)
 			r.restore(old, saved)
 			// Only the node "witness" still has the latest write. Make it slow to start an election, which gives the
@@ -231,7 +232,7 @@ func restoreLeader(r *run) {
 func (r *run) wantNoRollbackReported() {
 	for _, n := range r.region.nodes {
 		if n.logged("rolled back") > 0 {
-			r.Errorf("the disk of %s was wrongly reported as rolled back", n.id)
+			r.Errorf("the disk of %s was wrongly reported as rolled back", n.ID)
 		}
 	}
 }
@@ -277,7 +278,7 @@ func overwriteEntries(r *run) {
 			const overwritten = "clearing log suffix"
 			before := follower.logged(overwritten)
 			r.region.kill(other, follower)
-			r.must(clustertest.AppendUncommitted(follower.data, slices.Repeat([]raft.Log{{Type: raft.LogNoop}}, 500)...))
+			r.must(clustertest.AppendUncommitted(follower.DataDir, slices.Repeat([]raft.Log{{Type: raft.LogNoop}}, 500)...))
 			r.probeWrites(rest[:1])
 			r.startAndWait(follower)
 			if !eventually(waitLimit, func() bool { return follower.logged(overwritten) > before }) {

@@ -11,17 +11,14 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"meridian/cmd/meridian/tests/harness"
 )
 
 // retry calls the given function until it succeeds, and fails the test after waitLimit.
 func (r *run) retry(try func() error) {
 	r.Helper()
-	for end := time.Now().Add(waitLimit); ; time.Sleep(50 * time.Millisecond) {
-		if err := try(); err == nil || time.Now().After(end) {
-			r.must(err)
-			return
-		}
-	}
+	r.must(harness.Poll(waitLimit, 50*time.Millisecond, try))
 }
 
 // checkEqual returns an error unless the two values print identically.
@@ -34,7 +31,7 @@ func checkEqual(what string, got, want any) error {
 
 // meridian runs the binary in the given environment, and returns its output.
 func meridian(env []string, args ...string) (string, error) {
-	cmd := exec.Command(*binary, args...)
+	cmd := exec.Command(harness.Binary, args...)
 	cmd.Env = env
 	out, err := cmd.CombinedOutput()
 	if err != nil {
@@ -44,14 +41,14 @@ func meridian(env []string, args ...string) (string, error) {
 }
 
 // clusterCommand runs `meridian cluster` against a node.
-func (r *run) clusterCommand(at *node, args ...string) (string, error) {
+func (r *run) clusterCommand(at *host, args ...string) (string, error) {
 	return meridian(r.environment(at), append([]string{"cluster"}, args...)...)
 }
 
 // environment returns the variables that point the command line at a node.
-func (r *run) environment(at *node) []string {
+func (r *run) environment(at *host) []string {
 	return []string{
-		"HOME=" + r.region.dir, "MERIDIAN_ENDPOINT=http://" + at.api,
+		"HOME=" + r.region.dir, "MERIDIAN_ENDPOINT=http://" + at.HTTP,
 		"ALIBABA_CLOUD_ACCESS_KEY_ID=" + accessKey, "ALIBABA_CLOUD_ACCESS_KEY_SECRET=" + secret,
 	}
 }
@@ -70,7 +67,7 @@ func (r *run) retryClusterCommand(args ...string) (output string) {
 }
 
 // callMeridian calls one of Meridian's own API actions directly, which is faster than starting a command.
-func (r *run) callMeridian(at *node, action string, params map[string]string, out any) error {
+func (r *run) callMeridian(at *host, action string, params map[string]string, out any) error {
 	c := r.load.caller("operator")
 	defer c.close()
 	_, err := c.clients[at].CallMeridian(r.Context(), action, params, out)
@@ -80,7 +77,7 @@ func (r *run) callMeridian(at *node, action string, params map[string]string, ou
 type member struct{ NodeID, Role, Address, Trouble, Pending string }
 
 // members returns the membership that a node has applied, by node id.
-func (r *run) members(at *node) map[string]member {
+func (r *run) members(at *host) map[string]member {
 	r.Helper()
 	var out struct{ Nodes struct{ Node []member } }
 	r.retry(func() error { return r.callMeridian(at, "DescribeCluster", nil, &out) })
@@ -108,7 +105,7 @@ func (m member) role() string {
 	return m.Role
 }
 
-func (n *node) role() string {
+func (n *host) role() string {
 	switch {
 	case n.vacant.Load():
 		return removed
@@ -156,17 +153,17 @@ func (r *run) importCA() {
 
 // newHost gives a spare host a new id and an empty directory. It returns the flags to pass to "meridian init" or
 // "meridian join" on that host.
-func (r *run) newHost(n *node) []string {
+func (r *run) newHost(n *host) []string {
 	n.joins++
 	if n.joins > maxJoins {
-		r.Fatalf("the others have no proxy for join %d of %s", n.joins, n.id)
+		r.Fatalf("the others have no proxy for join %d of %s", n.joins, n.ID)
 	}
 	dir := filepath.Join(r.region.dir, n.name(n.joins))
 	n.become(dir, n.name(n.joins))
 	flags := []string{"--dir", dir, "--name", n.member, "--address", "127.0.0.1"}
 	for _, s := range []string{
-		"listen.api.address=" + n.https, "listen.http.address=" + n.api, "listen.ops.address=" + n.ops,
-		"listen.cluster.address=" + n.cluster, "listen.cluster.advertise=" + n.cluster,
+		"listen.api.address=" + n.API, "listen.http.address=" + n.HTTP, "listen.ops.address=" + n.Ops,
+		"listen.cluster.address=" + n.Cluster, "listen.cluster.advertise=" + n.Cluster,
 		"disk.min_free=16MiB", "disk.reserve=1MiB",
 	} {
 		flags = append(flags, "--set", s)
@@ -176,58 +173,55 @@ func (r *run) newHost(n *node) []string {
 
 // become sets the node's id, and sets its paths to the files that "meridian init" or "meridian join" creates in the
 // given directory.
-func (n *node) become(dir, id string) {
-	n.former = append(n.former, n.data)
+func (n *host) become(dir, id string) {
+	n.former = append(n.former, n.DataDir)
 	n.member = id
-	n.config = filepath.Join(dir, id+".yaml")
-	n.data = filepath.Join(dir, "data", id)
-	n.log = filepath.Join(filepath.Dir(dir), id+".log")
+	n.ConfigFile = filepath.Join(dir, id+".yaml")
+	n.DataDir = filepath.Join(dir, "data", id)
+	n.LogFile = filepath.Join(filepath.Dir(dir), id+".log")
 }
 
 func (r *run) token() string { return r.retryClusterCommand("token", "--quiet") }
 
 // joinLine gives a spare host a new id, and returns the "meridian join" command line for it.
-func (r *run) joinLine(n *node, flags ...string) []string {
+func (r *run) joinLine(n *host, flags ...string) []string {
 	n.nonVoter = true // a new node stays a non-voter until it is promoted
 	dial, err := json.Marshal(r.region.dial(n))
 	r.must(err)
-	return slices.Concat([]string{*binary, "join", r.token(), "--set", "cluster.dial=" + string(dial)}, r.newHost(n), flags)
+	join := []string{harness.Binary, "join", r.token(), "--set", "cluster.dial=" + string(dial)}
+	return slices.Concat(join, r.newHost(n), flags)
 }
 
 // launch starts a command on a host. If the command is "meridian init" or "meridian join", the process then keeps
 // running as the host's server.
-func (r *run) launch(n *node, line []string) {
-	var err error
-	n.proc, err = r.region.launcher.start(n.log, line[0], line[1:]...)
-	r.must(err)
-}
+func (r *run) launch(n *host, line []string) { n.proc = r.region.launch(n, line) }
 
 // finished reports whether "meridian init" or "meridian join" has completed on the host, and the server is ready.
-func (n *node) finished() bool {
+func (n *host) finished() bool {
 	ready, _ := n.ready()
-	_, err := os.Stat(filepath.Join(filepath.Dir(n.config), "unfinished"))
+	_, err := os.Stat(filepath.Join(filepath.Dir(n.ConfigFile), "unfinished"))
 	return ready && os.IsNotExist(err)
 }
 
 // finish waits until "meridian init" or "meridian join" has completed on a host. It reruns the command only if the
 // region was unavailable.
-func (r *run) finish(n *node, line []string) {
+func (r *run) finish(n *host, line []string) {
 	r.Helper()
 	r.retry(func() error {
 		switch {
 		case n.finished():
 			return nil
-		case n.proc.running():
-		case n.proc.ending() == "exit status 5":
+		case n.proc.Running():
+		case n.proc.ExitStatus() == "exit status 5":
 			r.launch(n, line)
 		default:
-			r.Fatalf("%s of %s ended with %s%s", line[1], n.member, n.proc.ending(), n.logTail())
+			r.Fatalf("%s of %s ended with %s%s", line[1], n.member, n.proc.ExitStatus(), n.LogTail())
 		}
-		return fmt.Errorf("%s of %s does not complete%s", line[1], n.member, n.logTail())
+		return fmt.Errorf("%s of %s does not complete%s", line[1], n.member, n.LogTail())
 	})
 }
 
-func (r *run) join(n *node, flags ...string) {
+func (r *run) join(n *host, flags ...string) {
 	r.Helper()
 	line := r.joinLine(n, flags...)
 	r.launch(n, line)
@@ -236,29 +230,29 @@ func (r *run) join(n *node, flags ...string) {
 	r.expectAuditRecord("AddMember", n)
 }
 
-func (r *run) promote(n *node) {
+func (r *run) promote(n *host) {
 	r.retryClusterCommand("promote", n.member)
 	n.nonVoter = false
 	r.expectAuditRecord("PromoteMember", n)
 }
 
-func (r *run) demote(n *node) {
+func (r *run) demote(n *host) {
 	r.retryClusterCommand("demote", n.member)
 	n.nonVoter = true
 	r.expectAuditRecord("DemoteMember", n)
 }
 
-func (r *run) remove(n *node) {
+func (r *run) remove(n *host) {
 	r.region.vacate(n)
 	r.retryClusterCommand("remove", n.member)
 	r.endsRemoved(n)
 }
 
 // endsRemoved checks that a removed server exits by itself, and logs the reason.
-func (r *run) endsRemoved(n *node) {
+func (r *run) endsRemoved(n *host) {
 	r.Helper()
-	if !eventually(waitLimit, func() bool { return !n.proc.running() }) || n.logged("this node was removed") == 0 {
-		r.Fatalf("%s did not exit with a message about its removal%s", n.member, n.logTail())
+	if !eventually(waitLimit, func() bool { return !n.proc.Running() }) || n.logged("this node was removed") == 0 {
+		r.Fatalf("%s did not exit with a message about its removal%s", n.member, n.LogTail())
 	}
 	r.expectAuditRecord("RemoveMember", n)
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"meridian/cmd/meridian/tests/harness"
 )
 
 // dropPackets makes the kernel drop a node's packets for a while. Unlike a partition made with the test's proxies, this
@@ -21,7 +23,7 @@ func dropPackets(r *run) {
 		if i%2 == 1 {
 			victim = r.region.without(victim)[r.rand.IntN(2)]
 		}
-		r.withFault("drop packets", []*node{victim}, func() {
+		r.withFault("drop packets", []*host{victim}, func() {
 			r.must(r.region.dropPackets(victim, ""))
 			began := time.Now()
 			r.probeWrites(r.region.without(victim))
@@ -46,7 +48,7 @@ func dropLargePackets(r *run) {
 	// Turn off segmentation offload on loopback, so that the packet filter sees single TCP segments, as on a wire.
 	r.must(exec.Command("ip", "link", "set", "lo", "gso_max_segs", "1").Run())
 	for _, n := range r.region.nodes { // Restart each node, because the setting affects only new connections.
-		r.withFault("restart", []*node{n}, func() {
+		r.withFault("restart", []*host{n}, func() {
 			r.region.kill(n)
 			r.region.start(n)
 			r.region.waitReady(r.region.nodes...)
@@ -111,8 +113,8 @@ const packetTable = "meridian_faults"
 
 // dropPackets drops the traffic of a node's cluster port, and of the proxies through which the node reaches its peers.
 // condition is an optional nft expression that narrows the selection.
-func (g *region) dropPackets(n *node, condition string) error {
-	ports := []string{portOf(n.cluster)}
+func (g *region) dropPackets(n *host, condition string) error {
+	ports := []string{portOf(n.Cluster)}
 	for _, other := range g.without(n) {
 		ports = append(ports, portOf(g.links.address(n, other)))
 	}
@@ -161,7 +163,7 @@ func (s scenario) startApart(t *testing.T) {
 			args = append(args, "-"+f.Name+"="+f.Value.String())
 		}
 	})
-	args = append(args, fmt.Sprintf("-faults.seed=%d", *seed), "-faults.binary="+*binary)
+	args = append(args, fmt.Sprintf("-faults.seed=%d", *seed), "-faults.binary="+harness.Binary)
 	c := exec.Command("unshare", args...)
 	c.Env = append(os.Environ(), namespaced+"=1")
 	out, err := c.CombinedOutput()

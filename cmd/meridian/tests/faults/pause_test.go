@@ -20,7 +20,7 @@ func pauseLeader(r *run) {
 	for range rounds(2, 40) {
 		leader := r.region.leader()
 		c := r.load.caller("waker")
-		r.withFault("pause leader", []*node{leader}, func() {
+		r.withFault("pause leader", []*host{leader}, func() {
 			leader.proc.signal(syscall.SIGSTOP)
 			time.Sleep(r.between(leaseLength/2, longest))
 			r.wake(c, leader, 8)
@@ -33,7 +33,7 @@ func pauseLeader(r *run) {
 
 // wake resumes a paused process. Some reads are already waiting in its sockets, and more arrive immediately afterwards.
 // The responses are recorded, and a later check finds any stale one.
-func (r *run) wake(c *caller, n *node, requests int) {
+func (r *run) wake(c *caller, n *host, requests int) {
 	var group sync.WaitGroup
 	ask := func() {
 		one := r.load.counters.random(c.rand)
@@ -70,7 +70,7 @@ func pauseFollower(r *run) {
 		others := r.region.without(leader)
 		paused := others[r.rand.IntN(2)]
 		running := r.region.without(paused)
-		r.withFault("pause follower", []*node{paused}, func() {
+		r.withFault("pause follower", []*host{paused}, func() {
 			paused.proc.signal(syscall.SIGSTOP)
 			if i%2 == 0 {
 				// The follower stays paused until every write is acknowledged.
@@ -105,7 +105,7 @@ func pauseFollower(r *run) {
 
 // setKeys applies an action to all keys concurrently, and waits for the acknowledgements. If the callback "then" is not
 // nil, it is called for each key after its acknowledgement.
-func (r *run) setKeys(c *caller, at []*node, keys []string, action string, then func(key string)) {
+func (r *run) setKeys(c *caller, at []*host, keys []string, action string, then func(key string)) {
 	var group sync.WaitGroup
 	for i, key := range keys {
 		group.Go(func() {
@@ -133,7 +133,7 @@ func (r *run) setKeys(c *caller, at []*node, keys []string, action string, then 
 
 // useAtWake resumes a paused node, and calls Encrypt on it with keys that were disabled during the pause. Half of the
 // requests are already waiting in the node's socket when it resumes, and half arrive just after that.
-func (r *run) useAtWake(c *caller, n *node, keys []string) (trials int) {
+func (r *run) useAtWake(c *caller, n *host, keys []string) (trials int) {
 	var group sync.WaitGroup
 	var mu sync.Mutex
 	use := func(key string) {

@@ -26,9 +26,9 @@ func losePower(r *run) {
 			r.load.history.hold(func() {
 				r.region.stop(r.region.nodes...)
 				for _, n := range r.region.nodes {
-					r.must(copyFresh(n.data, n.data+".base"))
+					r.must(copyFresh(n.DataDir, n.DataDir+".base"))
 				}
-				r.region.prefix = func(n *node) []string { return record(n.log + ".record") }
+				r.region.prefix = func(n *host) []string { return record(n.LogFile + ".record") }
 				r.region.start(r.region.nodes...)
 				r.region.prefix = nil
 				r.region.waitReady(r.region.nodes...)
@@ -37,14 +37,14 @@ func losePower(r *run) {
 			// records of the load.
 			n := oneOf(r, r.region.without(careful))
 			signed := r.signedUses(n)
-			r.retry(func() error { return checkEqual("a new checkpoint of "+n.id, r.signedUses(n) > signed+100, true) })
+			r.retry(func() error { return checkEqual("a new checkpoint of "+n.ID, r.signedUses(n) > signed+100, true) })
 			r.runLoadFor(r.between(200*time.Millisecond, time.Second))
 			r.region.kill(r.region.nodes...)
 			r.load.history.hold(func() {
-				recordings := map[*node]map[string]*recording{}
+				recordings := map[*host]map[string]*recording{}
 				for _, n := range r.region.nodes {
 					recordings[n] = r.recorded(n)
-					r.must(copyFresh(n.data, n.data+".end"))
+					r.must(copyFresh(n.DataDir, n.DataDir+".end"))
 					for _, path := range stateFiles(n) {
 						files++
 						if f := recordings[n][path]; f.durable < len(f.changes) {
@@ -54,11 +54,11 @@ func losePower(r *run) {
 				}
 				for variant := range variants {
 					for _, n := range r.region.nodes {
-						r.must(copyFresh(n.data+".base", n.data))
+						r.must(copyFresh(n.DataDir+".base", n.DataDir))
 						for _, path := range stateFiles(n) {
 							r.must(recordings[n][path].rebuild(path, r.rand))
 						}
-						r.rebuildAuditLog(n, n.data+".base", n.data+".end", recordings[n])
+						r.rebuildAuditLog(n, n.DataDir+".base", n.DataDir+".end", recordings[n])
 					}
 					r.region.start(r.region.nodes...)
 					r.region.waitReady(r.region.nodes...)
@@ -90,16 +90,16 @@ func (r *run) checkVariant() {
 }
 
 // recorded returns the recorded changes to a node's files, by path.
-func (r *run) recorded(n *node) map[string]*recording {
+func (r *run) recorded(n *host) map[string]*recording {
 	r.Helper()
-	log, err := os.Open(n.log + ".record")
+	log, err := os.Open(n.LogFile + ".record")
 	r.must(err)
 	defer log.Close()
 	all, err := replay(log)
 	r.must(err)
 	for _, path := range stateFiles(n) {
 		if all[path] == nil {
-			r.Fatalf("nothing that %s wrote to %s was recorded", n.id, path)
+			r.Fatalf("nothing that %s wrote to %s was recorded", n.ID, path)
 		}
 	}
 	return all

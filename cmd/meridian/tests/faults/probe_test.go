@@ -20,7 +20,7 @@ type probe struct {
 func (r *run) prepareProbes() {
 	r.Helper()
 	for _, n := range r.region.nodes {
-		c := r.load.caller("probe-" + n.id)
+		c := r.load.caller("probe-" + n.ID)
 		r.Cleanup(c.close)
 		key, ok := r.load.createKey(context.Background(), c, "0")
 		if !ok {
@@ -32,7 +32,7 @@ func (r *run) prepareProbes() {
 
 // probeWrites sends one write to each of the nodes concurrently, and returns their latencies. Every write must succeed,
 // because during an election a node makes writes wait instead of failing them.
-func (r *run) probeWrites(nodes []*node) []time.Duration {
+func (r *run) probeWrites(nodes []*host) []time.Duration {
 	took := make([]time.Duration, len(nodes))
 	var group sync.WaitGroup
 	for i, n := range nodes {
@@ -43,7 +43,7 @@ func (r *run) probeWrites(nodes []*node) []time.Duration {
 				map[string]string{"KeyId": p.key, "Description": strconv.FormatInt(p.n, 10)}, nil)
 			if o.Outcome != done {
 				r.Errorf("a write at %s, at %v for %v, did not succeed: %s %s %s",
-					n.id, time.Duration(o.Start), time.Duration(o.End-o.Start), o.Outcome, o.Code, o.Error)
+					n.ID, time.Duration(o.Start), time.Duration(o.End-o.Start), o.Outcome, o.Code, o.Error)
 				// Each write stores the next number in the key's description. After a failed write, the stored number
 				// may be unknown, so start again at 0 with a new key.
 				key, _ := r.load.createKey(context.Background(), p.caller, "0")

@@ -3,11 +3,8 @@
 package faults
 
 import (
-	"bufio"
 	"cmp"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,12 +13,15 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"meridian/cmd/meridian/tests/harness"
 )
 
 // waitLimit limits every wait. It is so generous that only a real failure of the region exceeds it.
 const waitLimit = 60 * time.Second
 
-var opsClient = &http.Client{Timeout: 2 * time.Second}
+// opsTimeout limits a request to an ops listener.
+const opsTimeout = 2 * time.Second
 
 // eventually waits until a condition holds, and returns false on timeout.
 func eventually(within time.Duration, holds func() bool) bool {
@@ -36,22 +36,19 @@ func eventually(within time.Duration, holds func() bool) bool {
 }
 
 // start starts servers, or starts them again, and does not wait for them.
-func (r *region) start(nodes ...*node) {
+func (r *region) start(nodes ...*host) {
 	r.t.Helper()
 	for _, n := range nodes {
-		command := append([]string{cmp.Or(n.binary, *binary), "server", "--config", n.config}, n.args...)
+		command := append([]string{cmp.Or(n.binary, harness.Binary), "server", "--config", n.ConfigFile}, n.args...)
 		if r.nextHeartbeat != nil {
 			command = append(command, "--set", "raft.heartbeat_timeout="+r.nextHeartbeat(n).String())
 		}
 		if r.prefix != nil {
 			command = append(r.prefix(n), command...)
 		}
-		p, err := r.launcher.start(n.log, command[0], command[1:]...)
-		if err != nil {
-			r.t.Fatalf("%s: %v", n.id, err)
-		}
+		p := r.launch(n, command)
 		if r.prefix != nil {
-			p.pid = r.wrappedServerPID(p, cmp.Or(n.binary, *binary))
+			p.pid = r.wrappedServerPID(p, cmp.Or(n.binary, harness.Binary))
 		}
 		n.proc = p
 	}
@@ -62,14 +59,14 @@ func (r *region) wrappedServerPID(p *process, program string) int {
 	r.t.Helper()
 	var pid int
 	if !eventually(waitLimit, func() bool {
-		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", p.cmd.Process.Pid, p.cmd.Process.Pid))
+		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", p.PID(), p.PID()))
 		for field := range strings.FieldsSeq(string(text)) {
 			exe, _ := os.ReadFile("/proc/" + field + "/cmdline")
 			if strings.HasPrefix(string(exe), program+"\x00") {
 				pid, _ = strconv.Atoi(field)
 			}
 		}
-		return pid != 0 || !p.running()
+		return pid != 0 || !p.Running()
 	}) || pid == 0 {
 		r.t.Fatal("the server did not start under its tracer")
 	}
@@ -77,46 +74,41 @@ func (r *region) wrappedServerPID(p *process, program string) int {
 }
 
 // ready reports whether a node can decrypt now, and the reason if it cannot.
-func (n *node) ready() (bool, string) {
-	resp, err := opsClient.Get("http://" + n.ops + "/readyz")
-	if err != nil {
-		return false, "no answer"
+func (n *host) ready() (bool, string) {
+	if _, err := harness.GetOps(&n.Node, "/readyz", opsTimeout); err != nil {
+		return false, err.Error()
 	}
-	defer resp.Body.Close()
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, 512))
-	return resp.StatusCode == http.StatusOK, strings.TrimSpace(string(text))
+	return true, ""
 }
 
 // waitReady waits until servers can decrypt. It fails the test if one of them exits.
-func (r *region) waitReady(nodes ...*node) {
+func (r *region) waitReady(nodes ...*host) {
 	r.t.Helper()
 	began := time.Now()
 	defer func() { r.longestWait.Store(max(r.longestWait.Load(), int64(time.Since(began)))) }()
 	for _, n := range nodes {
 		var reason string
 		if !eventually(waitLimit, func() bool {
-			if !n.proc.running() {
-				r.t.Fatalf("%s ended: %s%s", n.id, n.proc.ending(), n.logTail())
+			if !n.proc.Running() {
+				r.t.Fatalf("%s ended: %s%s", n.ID, n.proc.ExitStatus(), n.LogTail())
 			}
 			var ok bool
 			ok, reason = n.ready()
 			return ok
 		}) {
-			r.t.Fatalf("%s is not ready: %s%s", n.id, reason, n.logTail())
+			r.t.Fatalf("%s is not ready: %s%s", n.ID, reason, n.LogTail())
 		}
 	}
 }
 
 // metric returns the value of one of a node's metrics, or false if it cannot be read.
-func (n *node) metric(name string) (float64, bool) {
-	resp, err := opsClient.Get("http://" + n.ops + "/metrics")
+func (n *host) metric(name string) (float64, bool) {
+	page, err := harness.GetOps(&n.Node, "/metrics", opsTimeout)
 	if err != nil {
 		return 0, false
 	}
-	defer resp.Body.Close()
-	lines := bufio.NewScanner(resp.Body)
-	for lines.Scan() {
-		if rest, ok := strings.CutPrefix(lines.Text(), name+" "); ok {
+	for line := range strings.SplitSeq(page, "\n") {
+		if rest, ok := strings.CutPrefix(line, name+" "); ok {
 			value, err := strconv.ParseFloat(rest, 64)
 			return value, err == nil
 		}
@@ -124,19 +116,19 @@ func (n *node) metric(name string) (float64, bool) {
 	return 0, false
 }
 
-func (n *node) leads() bool {
+func (n *host) leads() bool {
 	value, ok := n.metric("meridian_raft_is_leader")
 	return ok && value == 1
 }
 
 // leader waits until a node other than the given ones is the leader, and returns it.
-func (r *region) leader(but ...*node) *node {
+func (r *region) leader(but ...*host) *host {
 	r.t.Helper()
-	var found *node
+	var found *host
 	if !eventually(waitLimit, func() bool {
 		found = nil
 		for _, n := range r.without(but...) {
-			if n.proc != nil && n.proc.running() && n.leads() {
+			if n.proc != nil && n.proc.Running() && n.leads() {
 				found = n
 			}
 		}
@@ -148,26 +140,14 @@ func (r *region) leader(but ...*node) *node {
 }
 
 // without returns the region's nodes, except for the given ones.
-func (r *region) without(but ...*node) []*node {
-	var list []*node
-next:
-	for _, n := range r.nodes {
-		for _, b := range but {
-			if n == b {
-				continue next
-			}
-		}
-		list = append(list, n)
-	}
-	return list
-}
+func (r *region) without(but ...*host) []*host { return harness.Without(r.nodes, but...) }
 
 // hosts returns members and spare hosts. Clients call both, because a removed node must not serve stale data either.
-func (r *region) hosts() []*node { return slices.Concat(r.nodes, r.spare) }
+func (r *region) hosts() []*host { return slices.Concat(r.nodes, r.spare) }
 
 // vacate moves a node from the test's list of members to its list of spare hosts. This is only bookkeeping, and does
 // not change the region's real membership.
-func (r *region) vacate(n *node) {
+func (r *region) vacate(n *host) {
 	n.vacant.Store(true)
 	r.nodes = r.without(n)
 	r.spare = append(r.spare, n)
@@ -175,14 +155,14 @@ func (r *region) vacate(n *node) {
 
 // occupy moves a node from the test's list of spare hosts to its list of members. This is only bookkeeping, and does
 // not change the region's real membership.
-func (r *region) occupy(n *node) {
+func (r *region) occupy(n *host) {
 	n.vacant.Store(false)
 	r.nodes = append(r.nodes, n)
-	r.spare = slices.DeleteFunc(r.spare, func(s *node) bool { return s == n })
+	r.spare = slices.DeleteFunc(r.spare, func(s *host) bool { return s == n })
 }
 
 // kill sends SIGKILL to servers, as close to simultaneously as possible.
-func (r *region) kill(nodes ...*node) {
+func (r *region) kill(nodes ...*host) {
 	for _, n := range nodes {
 		n.proc.signal(syscall.SIGKILL)
 	}
@@ -192,36 +172,26 @@ func (r *region) kill(nodes ...*node) {
 }
 
 // stop stops servers cleanly.
-func (r *region) stop(nodes ...*node) {
+func (r *region) stop(nodes ...*host) {
 	r.t.Helper()
 	for _, n := range nodes {
 		n.proc.signal(syscall.SIGTERM)
 	}
 	for _, n := range nodes {
 		select {
-		case <-n.proc.done:
+		case <-n.proc.Done():
 		case <-time.After(waitLimit):
-			r.t.Fatalf("%s did not stop%s", n.id, n.logTail())
+			r.t.Fatalf("%s did not stop%s", n.ID, n.LogTail())
 		}
-		if n.proc.ending() != "exit status 0" {
-			r.t.Errorf("%s ended with %s, want exit status 0%s", n.id, n.proc.ending(), n.logTail())
+		if n.proc.ExitStatus() != "exit status 0" {
+			r.t.Errorf("%s ended with %s, want exit status 0%s", n.ID, n.proc.ExitStatus(), n.LogTail())
 		}
 	}
-}
-
-// logTail returns the last lines of a node's log, formatted for the end of a failure message.
-func (n *node) logTail() string {
-	text, err := os.ReadFile(n.log)
-	if err != nil || len(text) == 0 {
-		return ""
-	}
-	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-	return "; the end of its log:\n  " + strings.Join(lines[max(0, len(lines)-8):], "\n  ")
 }
 
 // logged counts the lines of a node's log that hold a text.
-func (n *node) logged(text string) int {
-	all, _ := os.ReadFile(n.log)
+func (n *host) logged(text string) int {
+	all, _ := os.ReadFile(n.LogFile)
 	return strings.Count(string(all), text)
 }
 
@@ -233,7 +203,7 @@ func (r *region) end() {
 		}
 	}
 	r.links.close()
-	r.launcher.close()
+	r.launcher.Close()
 	if r.t.Failed() {
 		r.keep()
 	}

@@ -23,7 +23,7 @@ type rights struct {
 	*run
 	key     string
 	user    atomic.Pointer[caller] // signs with the user's newest access key
-	at      []*node                // the healthy nodes
+	at      []*host                // the healthy nodes
 	changes []permissionChange
 	aliases atomic.Int64
 }
@@ -47,15 +47,15 @@ func withdrawRights(r *run) {
 			g.everyWay()
 			first := r.rand.IntN(2) // if 0, the leader is killed and a follower is partitioned; if 1, the reverse
 			g.during("kill", first == 0,
-				func(n *node) { r.region.kill(n) }, func(n *node) { r.region.start(n) })
+				func(n *host) { r.region.kill(n) }, func(n *host) { r.region.start(n) })
 			g.during("pause", !*short && r.rand.IntN(2) == 0,
-				func(n *node) { n.proc.signal(syscall.SIGSTOP) },
-				func(n *node) { n.proc.signal(syscall.SIGCONT) })
+				func(n *host) { n.proc.signal(syscall.SIGSTOP) },
+				func(n *host) { n.proc.signal(syscall.SIGCONT) })
 			var cut time.Time
-			g.during("cut off", first == 1, func(n *node) {
+			g.during("cut off", first == 1, func(n *host) {
 				r.must(r.region.links.isolate(n))
 				cut = time.Now()
-			}, func(n *node) {
+			}, func(n *host) {
 				time.Sleep(time.Until(cut.Add(leaseLength + leaseMargin)))
 				g.callWithInvalidCredentials(n, other.name)
 				r.region.links.heal()
@@ -80,12 +80,12 @@ func withdrawRights(r *run) {
 //
 // While the node is broken, the user's permissions are revoked and restored once in each way (see everyWay). They are
 // then revoked once more, and the user calls the broken node during and after its repair.
-func (g *rights) during(fault string, leads bool, harm, repair func(*node)) {
+func (g *rights) during(fault string, leads bool, harm, repair func(*host)) {
 	n := g.region.leader()
 	if !leads {
 		n = g.region.without(n)[g.rand.IntN(2)]
 	}
-	g.withFault(fault, []*node{n}, func() {
+	g.withFault(fault, []*host{n}, func() {
 		harm(n)
 		g.at = g.region.without(n)
 		g.everyWay()
@@ -152,7 +152,7 @@ func (g *rights) change(code string, o op, params map[string]string) {
 }
 
 // tryAt makes the user read, encrypt and write on the given nodes, all concurrently.
-func (g *rights) tryAt(nodes ...*node) {
+func (g *rights) tryAt(nodes ...*host) {
 	var group sync.WaitGroup
 	for _, n := range nodes {
 		for _, kind := range []int{reading, encrypting, writing} {
@@ -165,7 +165,7 @@ func (g *rights) tryAt(nodes ...*node) {
 const reading, encrypting, writing = 0, 1, 2
 
 // use makes one call. Each write creates a unique alias, whose existence later shows whether the write was applied.
-func (g *rights) use(c *caller, n *node, key string, kind int) {
+func (g *rights) use(c *caller, n *host, key string, kind int) {
 	o := op{Action: "DescribeKey", Object: key}
 	params := map[string]string{"KeyId": key}
 	switch kind {
@@ -207,12 +207,12 @@ func (g *rights) keepCalling(other *caller, othersKey string) (stop func()) {
 // callWithInvalidCredentials sends invalid credentials to a node whose lease has expired. The node must return
 // 503 without waiting for a lease. Only the fastest of several responses is timed, so that a busy machine does
 // not fail the check.
-func (g *rights) callWithInvalidCredentials(alone *node, othersAccessKey string) {
+func (g *rights) callWithInvalidCredentials(alone *host, othersAccessKey string) {
 	for id, code := range map[string]string{"MRDUAAAAAAAAAAAAAAAAAAAA": "InvalidAccessKeyId.NotFound",
 		othersAccessKey: "SignatureDoesNotMatch"} {
 		c := g.signingWith(id, "not the secret of anybody")
 		c.name = "stranger"
-		ask := func(n *node) op {
+		ask := func(n *host) op {
 			return c.try(context.Background(), n, op{Action: "DescribeKey", Object: g.key}, map[string]string{"KeyId": g.key}, nil)
 		}
 		g.retry(func() error { return checkEqual("a stranger at a node that works", ask(g.at[0]).Code, code) })
@@ -222,11 +222,11 @@ func (g *rights) callWithInvalidCredentials(alone *node, othersAccessKey string)
 			quickest = min(quickest, time.Duration(o.End-o.Start))
 			if o.Code != "ServiceUnavailableTemporary" {
 				g.Errorf("%s, alone for longer than a lease, answered a stranger: %s %s; "+
-					"want ServiceUnavailableTemporary", alone.id, o.Outcome, o.Code)
+					"want ServiceUnavailableTemporary", alone.ID, o.Outcome, o.Code)
 			}
 		}
 		if quickest >= leaseWait {
-			g.Errorf("%s kept a caller with invalid credentials waiting for %v; want less than %v", alone.id, quickest, leaseWait)
+			g.Errorf("%s kept a caller with invalid credentials waiting for %v; want less than %v", alone.ID, quickest, leaseWait)
 		}
 	}
 }

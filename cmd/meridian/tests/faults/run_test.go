@@ -53,7 +53,7 @@ type run struct {
 	region *region
 	load   *load
 	rand   *rand.Rand
-	probes map[*node]*probe
+	probes map[*host]*probe
 	timed  bool // whether the time limits of availability_test.go apply
 
 	namesSilent atomic.Bool // makes the name server of useNames ignore queries
@@ -79,7 +79,7 @@ type run struct {
 // the network between them.
 type breakage struct {
 	name       string
-	nodes      []*node
+	nodes      []*host
 	start, end int64
 }
 
@@ -132,7 +132,7 @@ func (s scenario) start(t *testing.T) {
 	began := time.Now()
 	dir := t.TempDir()
 	r := &run{
-		TB: t, rand: rand.New(rand.NewPCG(*seed, 0)), probes: map[*node]*probe{}, numbers: map[string]string{},
+		TB: t, rand: rand.New(rand.NewPCG(*seed, 0)), probes: map[*host]*probe{}, numbers: map[string]string{},
 		timed:  !s.untimed,
 		region: layOut(t, dir, filepath.Join(dir, "data"), cmp.Or(s.nodes, 3), s.spare, s.set...),
 	}
@@ -150,7 +150,7 @@ func (s scenario) start(t *testing.T) {
 	}
 	var loadEnded int64
 	func() {
-		defer r.load.end()
+		defer r.load.Stop()
 		r.load.begin(s.load)
 		r.prepareProbes()
 		s.run(r)
@@ -181,7 +181,7 @@ func rounds(inShort, inLong int) int {
 // withFault calls f, which must inject a fault and repair it. It records that the given nodes were broken during that
 // period, so calls to them may fail. If the scenario has time limits, it then waits until all running nodes serve reads
 // and writes again.
-func (r *run) withFault(name string, nodes []*node, f func()) {
+func (r *run) withFault(name string, nodes []*host, f func()) {
 	b := breakage{name: name, nodes: nodes, start: r.load.history.now()}
 	r.region.longestWait.Store(0)
 	f()
@@ -195,7 +195,7 @@ func (r *run) withFault(name string, nodes []*node, f func()) {
 	r.mu.Unlock()
 	var ids []string
 	for _, n := range nodes {
-		ids = append(ids, n.id)
+		ids = append(ids, n.ID)
 	}
 	r.load.history.note(note{b.start, b.end, name + " " + strings.Join(ids, " ")})
 }
@@ -240,7 +240,7 @@ func (r *run) readAll(into *history) {
 		for _, n := range r.region.nodes {
 			if o := r.load.readCounter(context.Background(), c, n, key); o.Outcome != done {
 				r.Errorf("after the repair, DescribeKey of counter %s at %s: %s %s %s, want success",
-					key, n.id, o.Outcome, o.Code, o.Error)
+					key, n.ID, o.Outcome, o.Code, o.Error)
 			}
 		}
 	}
@@ -302,7 +302,7 @@ func (r *run) brokenDuring(o *op) (own, overlapped bool) {
 		}
 		overlapped = true
 		for _, n := range b.nodes {
-			own = own || n.id == o.Node
+			own = own || n.ID == o.Node
 		}
 	}
 	return own, overlapped

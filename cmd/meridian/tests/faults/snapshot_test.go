@@ -81,7 +81,7 @@ func lagBehind(r *run) {
 func (r *run) lagOnce(step int) (killed bool, received int) {
 	at := snapshotSteps[step]
 	victim := r.region.without(r.region.leader())[r.rand.IntN(2)]
-	r.withFault(fmt.Sprintf("lag behind, kill at %s %s%s", at.call, at.file, at.text), []*node{victim}, func() {
+	r.withFault(fmt.Sprintf("lag behind, kill at %s %s%s", at.call, at.file, at.text), []*host{victim}, func() {
 		before := victim.logged(receivedMessage)
 		r.must(r.region.links.isolate(victim))
 		r.writeMany(500, victim)
@@ -100,20 +100,20 @@ func (r *run) lagOnce(step int) (killed bool, received int) {
 }
 
 // awaitCompaction waits until a node next removes old entries from its Raft log.
-func (r *run) awaitCompaction(n *node) {
+func (r *run) awaitCompaction(n *host) {
 	r.Helper()
 	const message = "compacting logs"
 	before := n.logged(message)
 	if !eventually(waitLimit, func() bool { return n.logged(message) > before }) {
-		r.Fatalf("%s does not compact its log%s", n.id, n.logTail())
+		r.Fatalf("%s does not compact its log%s", n.ID, n.LogTail())
 	}
 }
 
 // reconnectAndKillAtFile has strace kill a follower at its first call on the step's file. It reports whether the
 // follower died.
-func (r *run) reconnectAndKillAtFile(victim *node, at snapshotStep) bool {
+func (r *run) reconnectAndKillAtFile(victim *host, at snapshotStep) bool {
 	before := victim.logged(installedMessage)
-	files := []string{filepath.Join(victim.data, at.file)}
+	files := []string{filepath.Join(victim.DataDir, at.file)}
 	t := r.trace(victim, at.call, files, "-e", "inject="+at.call+":signal=SIGKILL")
 	defer t.detach()
 	r.region.links.heal()
@@ -135,7 +135,7 @@ func (r *run) reconnectAndKillAtFile(victim *node, at snapshotStep) bool {
 // reconnectAndKillAtText kills a follower during the call that has the step's text. strace cannot select a call by a
 // part of its path, so it delays each one while this function watches the trace. The result is false if the call never
 // began, or returned before the kill.
-func (r *run) reconnectAndKillAtText(victim *node, at snapshotStep) bool {
+func (r *run) reconnectAndKillAtText(victim *host, at snapshotStep) bool {
 	t := r.trace(victim, at.call, nil, "-y", "-e", "signal=none", "-e", "inject="+at.call+":delay_enter=300ms")
 	defer t.kill()
 	traceAfterCall := func() (rest string, hasBegun bool) {
@@ -156,7 +156,7 @@ func (r *run) reconnectAndKillAtText(victim *node, at snapshotStep) bool {
 
 // writeMany makes many writes in a short time. It avoids the given nodes, because one that is cut off makes writes
 // wait.
-func (r *run) writeMany(count int, except ...*node) {
+func (r *run) writeMany(count int, except ...*host) {
 	r.Helper()
 	const workers = 16
 	var group sync.WaitGroup
@@ -166,7 +166,7 @@ func (r *run) writeMany(count int, except ...*node) {
 			defer c.close()
 			c.nodes = r.region.without(except...)
 			for range count / workers {
-				r.load.createKey(r.load.ctx, c, "")
+				r.load.createKey(r.load.Ctx, c, "")
 			}
 		})
 	}

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"meridian/cmd/meridian/tests/harness"
 )
 
 var killedLeaders = flag.Int("stalls.kills", 20, "how many leaders BenchmarkLeaderLoss kills in each region")
@@ -27,7 +29,7 @@ func BenchmarkLeaderLoss(b *testing.B) {
 		for _, syncDelay := range []time.Duration{0, 30 * time.Millisecond} {
 			b.Run(fmt.Sprintf("heartbeat=%v/sync=%v", heartbeat, syncDelay), func(b *testing.B) {
 				before := newStallCounter(b, *earlier, heartbeat, syncDelay)
-				now := newStallCounter(b, *binary, heartbeat, syncDelay)
+				now := newStallCounter(b, harness.Binary, heartbeat, syncDelay)
 				for range *killedLeaders {
 					before.killLeader()
 					now.killLeader()
@@ -55,8 +57,8 @@ func newStallCounter(b *testing.B, build string, heartbeat, syncDelay time.Durat
 	if syncDelay > 0 {
 		const calls = "fsync," + callSync
 		inject := fmt.Sprintf("inject=%s:delay_enter=%d", calls, syncDelay.Microseconds())
-		r.prefix = func(n *node) []string {
-			return []string{"strace", "-f", "--seccomp-bpf", "-o", n.log + ".strace", "-e", "trace=" + calls, "-e", inject}
+		r.prefix = func(n *host) []string {
+			return []string{"strace", "-f", "--seccomp-bpf", "-o", n.LogFile + ".strace", "-e", "trace=" + calls, "-e", inject}
 		}
 	}
 	for _, n := range r.nodes {
@@ -66,7 +68,6 @@ func newStallCounter(b *testing.B, build string, heartbeat, syncDelay time.Durat
 	r.waitReady(r.nodes...)
 	s := &stallCounter{load: newLoad(b, r, *seed), heartbeat: heartbeat}
 	s.begin(sizes{})
-	b.Cleanup(s.end)
 	return s
 }
 
@@ -102,7 +103,7 @@ func (s *stallCounter) killLeader() {
 
 // encryptDuringElection keeps encrypting on each surviving node, with one caller per node, until a second after a new
 // leader is elected. It returns the calls.
-func (s *stallCounter) encryptDuringElection(dead *node) (calls []op) {
+func (s *stallCounter) encryptDuringElection(dead *host) (calls []op) {
 	elected := make(chan struct{})
 	var callers sync.WaitGroup
 	defer callers.Wait()
@@ -113,7 +114,7 @@ func (s *stallCounter) encryptDuringElection(dead *node) (calls []op) {
 			defer c.close()
 			for {
 				params := map[string]string{"KeyId": s.stable, "Plaintext": plaintext}
-				o := c.try(s.ctx, n, op{Action: "Encrypt", Object: s.stable}, params, nil)
+				o := c.try(s.Ctx, n, op{Action: "Encrypt", Object: s.stable}, params, nil)
 				s.mu.Lock()
 				calls = append(calls, o)
 				s.mu.Unlock()

@@ -20,9 +20,9 @@ type tracer struct {
 
 // trace attaches strace to a node, and returns once the tracing is in effect. It traces the given system calls on the
 // given files. The remaining arguments are passed to strace, for example to inject a fault.
-func (r *run) trace(n *node, calls string, files []string, args ...string) *tracer {
+func (r *run) trace(n *host, calls string, files []string, args ...string) *tracer {
 	r.Helper()
-	t := &tracer{out: fmt.Sprintf("%s.strace.%d", n.log, time.Now().UnixNano()), done: make(chan struct{})}
+	t := &tracer{out: fmt.Sprintf("%s.strace.%d", n.LogFile, time.Now().UnixNano()), done: make(chan struct{})}
 	command := []string{"-f", "-p", fmt.Sprint(n.proc.pid), "-o", t.out, "-e", "trace=" + calls}
 	for _, f := range files {
 		command = append(command, "-P", f)
@@ -45,7 +45,7 @@ func (r *run) trace(n *node, calls string, files []string, args ...string) *trac
 	}
 	if !attached {
 		t.detach()
-		r.Fatalf("strace does not trace %s: %s", n.id, output.String())
+		r.Fatalf("strace does not trace %s: %s", n.ID, output.String())
 	}
 	return t
 }

@@ -23,7 +23,7 @@ type gap struct {
 }
 
 // wentBack records that a node's data directory was replaced with a copy from the given time.
-func (r *run) wentBack(n *node, to time.Time) {
+func (r *run) wentBack(n *host, to time.Time) {
 	r.gaps = append(r.gaps, gap{member: n.member, from: to, until: time.Now()})
 }
 
@@ -38,7 +38,7 @@ func (r *run) checkAuditLogs(ops []op) *verifier.Result {
 		}
 		return cmp.Or(t.allEnded(), r.checkLinksToEarlierChains(t))
 	})
-	r.region.kill(filterNodes(r.region.hosts(), (*node).runs)...)
+	r.region.kill(filterNodes(r.region.hosts(), (*host).runs)...)
 	t, err := r.region.readAuditLogs(auditlog.Kinds[:]...)
 	r.must(err)
 	verdict, err := verifier.Dirs(r.Context(), r.region.auditDirs(), verifier.Options{})
@@ -73,7 +73,7 @@ func (r *run) checkLinksToEarlierChains(t *auditLogs) error {
 	for _, c := range t.current {
 		written[c.name] = true
 	}
-	members := filterNodes(r.region.nodes, func(n *node) bool { return t.current[n] != nil })
+	members := filterNodes(r.region.nodes, func(n *host) bool { return t.current[n] != nil })
 	for _, holder := range members {
 		for _, last := range t.current[holder].held {
 			if written[last.Stream.Chain] || last.Stream.Kind != auditlog.Changes || last.RemovalReason != "" {
@@ -167,7 +167,7 @@ func (r *run) gapsIn(verdict *verifier.Result) (gaps []gap) {
 // memberEvent is a membership change that must appear in the audit log.
 type memberEvent struct{ action, member string }
 
-func (r *run) expectAuditRecord(action string, n *node) {
+func (r *run) expectAuditRecord(action string, n *host) {
 	r.memberEvents = append(r.memberEvents, memberEvent{action, n.member})
 }
 

@@ -15,22 +15,22 @@ import (
 )
 
 // auditFiles returns the files of one kind in the hash chain of audit records that a node is currently writing.
-func (r *run) auditFiles(n *node, kind auditlog.Kind) []auditlog.File {
+func (r *run) auditFiles(n *host, kind auditlog.Kind) []auditlog.File {
 	r.Helper()
 	files, err := auditlog.ListFiles(r.lastChain(n), kind)
 	r.must(err)
 	return files
 }
 
-func (r *run) lastChain(n *node) (dir string) {
+func (r *run) lastChain(n *host) (dir string) {
 	r.Helper()
-	chains, err := auditlog.ListChains(auditDirIn(n.data))
+	chains, err := auditlog.ListChains(auditDirIn(n.DataDir))
 	r.must(err)
-	return filepath.Join(auditDirIn(n.data), chains[len(chains)-1])
+	return filepath.Join(auditDirIn(n.DataDir), chains[len(chains)-1])
 }
 
 // signedUses returns how many records in a node's audit log of key uses are covered by a signed checkpoint.
-func (r *run) signedUses(n *node) (lines uint64) {
+func (r *run) signedUses(n *host) (lines uint64) {
 	r.Helper()
 	dir := r.lastChain(n)
 	held, err := auditlog.ReadCheckpoints(dir)
@@ -45,11 +45,11 @@ func (r *run) signedUses(n *node) (lines uint64) {
 
 // failAuditLog temporarily fails all writes to a node's current audit file with EIO. The node must reject requests and
 // report the reason, and must recover without a restart.
-func (r *run) failAuditLog(n *node, kind auditlog.Kind, action string, params map[string]string) {
+func (r *run) failAuditLog(n *host, kind auditlog.Kind, action string, params map[string]string) {
 	c := r.load.caller("unrecorded")
 	server := n.proc
 	defer c.close()
-	r.withFault("EIO on the trail's "+string(kind), []*node{n}, func() {
+	r.withFault("EIO on the trail's "+string(kind), []*host{n}, func() {
 		last := func() string { files := r.auditFiles(n, kind); return files[len(files)-1].Path }
 		var t *tracer
 		for failing := false; !failing; {
@@ -74,8 +74,8 @@ func (r *run) failAuditLog(n *node, kind auditlog.Kind, action string, params ma
 			return checkEqual(action+" afterwards", c.try(r.Context(), n, op{Action: action}, params, nil).Outcome, done)
 		})
 	})
-	if !server.running() {
-		r.Errorf("%s has ended%s", n.id, n.logTail())
+	if !server.Running() {
+		r.Errorf("%s has ended%s", n.ID, n.LogTail())
 	}
 }
 
@@ -85,7 +85,7 @@ const auditVolumeBytes = 48 << 20
 
 // fillAuditVolume keeps the volume of a node's audit log completely full, while the node serves enough cryptographic
 // calls to fill several audit files. The node must keep serving.
-func (r *run) fillAuditVolume(n *node) {
+func (r *run) fillAuditVolume(n *host) {
 	c := r.load.caller("crypto-wordy")
 	defer c.close()
 	params := map[string]string{"KeyId": r.load.stable, "Reason": strings.Repeat("full ", 200)}
@@ -93,19 +93,19 @@ func (r *run) fillAuditVolume(n *node) {
 		begun := map[uint64]bool{}
 		for end := time.Now().Add(waitLimit); len(begun) < 6; c.pause(r.Context(), time.Millisecond) {
 			if time.Now().After(end) {
-				r.Fatalf("%s started only the audit files %v, want 6%s", n.id, begun, n.logTail())
+				r.Fatalf("%s started only the audit files %v, want 6%s", n.ID, begun, n.LogTail())
 			}
-			r.fill(auditDirIn(n.data), 0)
+			r.fill(auditDirIn(n.DataDir), 0)
 			c.try(r.Context(), n, op{Action: "GenerateDataKey", Object: r.load.stable}, params, nil)
 			files := r.auditFiles(n, auditlog.Uses)
 			begun[files[len(files)-1].First] = true
 		}
 		r.retry(func() error { return checkEqual("the audit log records an eviction", r.hasEvictedUses(n), true) })
-		r.must(os.Remove(filler(auditDirIn(n.data))))
+		r.must(os.Remove(filler(auditDirIn(n.DataDir))))
 	})
 }
 
-func (r *run) hasEvictedUses(n *node) bool {
+func (r *run) hasEvictedUses(n *host) bool {
 	for _, f := range r.auditFiles(n, auditlog.Uses) {
 		text, _ := f.Read() // Ignore the error: the node may have deleted this file too, to free space.
 		if bytes.Contains(text, []byte(`"event":"removed","why":"disk full"`)) {
@@ -118,16 +118,16 @@ func (r *run) hasEvictedUses(n *node) bool {
 // rebuildAuditLog rewrites a node's audit log as a power loss could have left it. began and ended are copies of the
 // data directory from the start and the end of the strace recording. Compressed files and the CHECKPOINTS file stay
 // intact, because the node syncs them before it renames them into place.
-func (r *run) rebuildAuditLog(n *node, began, ended string, recorded map[string]*recording) {
+func (r *run) rebuildAuditLog(n *host, began, ended string, recorded map[string]*recording) {
 	r.Helper()
-	dir := auditDirIn(n.data)
+	dir := auditDirIn(n.DataDir)
 	r.must(errors.Join(os.RemoveAll(dir), copyDir(auditDirIn(ended), dir)))
 	for _, path := range r.glob(dir, "*", "*.jsonl") {
 		f := recorded[path]
 		if f == nil {
 			continue
 		}
-		err := copyFile(began+strings.TrimPrefix(path, n.data), path)
+		err := copyFile(began+strings.TrimPrefix(path, n.DataDir), path)
 		if errors.Is(err, fs.ErrNotExist) {
 			// The file was created during the recording. If nothing of it was synced, it may be lost entirely.
 			if err = os.Remove(path); f.durable == 0 && r.rand.IntN(2) == 0 {

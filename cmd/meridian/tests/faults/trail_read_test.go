@@ -17,7 +17,7 @@ func auditDirIn(data string) string { return filepath.Join(data, "audit") }
 // auditDirs returns the audit directories of all present and former members.
 func (r *region) auditDirs() (folders []string) {
 	for _, n := range r.hosts() {
-		for _, data := range append([]string{n.data}, n.former...) {
+		for _, data := range append([]string{n.DataDir}, n.former...) {
 			if _, err := os.Stat(auditDirIn(data)); err == nil {
 				folders = append(folders, auditDirIn(data))
 			}
@@ -46,14 +46,14 @@ type chain struct {
 // auditLogs holds the contents of all audit logs of a region.
 type auditLogs struct {
 	chains   []*chain
-	current  map[*node]*chain // the hash chain to which each running server appends
+	current  map[*host]*chain // the hash chain to which each running server appends
 	requests map[string][]entry
 	hashes   map[auditlog.Hash]bool
 }
 
 // readAuditLogs reads the audit records of the given kinds.
 func (r *region) readAuditLogs(kinds ...auditlog.Kind) (*auditLogs, error) {
-	t := &auditLogs{current: map[*node]*chain{}, requests: map[string][]entry{}, hashes: map[auditlog.Hash]bool{}}
+	t := &auditLogs{current: map[*host]*chain{}, requests: map[string][]entry{}, hashes: map[auditlog.Hash]bool{}}
 	for _, folder := range r.auditDirs() {
 		names, err := auditlog.ListChains(folder)
 		if err != nil {
@@ -65,7 +65,7 @@ func (r *region) readAuditLogs(kinds ...auditlog.Kind) (*auditLogs, error) {
 				return nil, err
 			}
 			for _, n := range r.hosts() {
-				if n.runs() && auditDirIn(n.data) == folder {
+				if n.runs() && auditDirIn(n.DataDir) == folder {
 					t.current[n] = c
 				}
 			}
@@ -74,7 +74,7 @@ func (r *region) readAuditLogs(kinds ...auditlog.Kind) (*auditLogs, error) {
 	return t, nil
 }
 
-func (n *node) runs() bool { return n.proc != nil && n.proc.running() }
+func (n *host) runs() bool { return n.proc != nil && n.proc.Running() }
 
 func (t *auditLogs) read(c *chain, kinds []auditlog.Kind) (err error) {
 	dir := filepath.Join(c.folder, c.name)

@@ -44,7 +44,7 @@ func tamper(r *run, _ *verifier.Result) {
 	r.region.stop(r.region.nodes...) // A clean stop leaves no audit record unsigned.
 	copied := r.TempDir()
 	for _, n := range r.region.nodes {
-		r.must(copyDir(auditDirIn(n.data), filepath.Join(copied, n.id)))
+		r.must(copyDir(auditDirIn(n.DataDir), filepath.Join(copied, n.ID)))
 	}
 	_, err := meridian(nil, "audit", "verify", copied)
 	r.must(err)
@@ -55,7 +55,7 @@ func tamper(r *run, _ *verifier.Result) {
 		}
 	}
 	draw := func() (auditlog.Stream, auditlog.File) {
-		dir := r.glob(copied, oneOf(r, r.region.nodes).id, "n*.*")[0]
+		dir := r.glob(copied, oneOf(r, r.region.nodes).ID, "n*.*")[0]
 		kind := oneOf(r, auditlog.Kinds[:])
 		files, err := auditlog.ListFiles(dir, kind)
 		r.must(err)

@@ -98,7 +98,7 @@ func (l *load) checkEncryptEverywhere(c *caller, e expectation) {
 
 // checkEncrypt calls Encrypt on one node, and compares the result with the expectation. It ignores a 503 or a lost
 // connection. It counts the responses that it has compared in l.trials.
-func (l *load) checkEncrypt(ctx context.Context, c *caller, n *node, e expectation) op {
+func (l *load) checkEncrypt(ctx context.Context, c *caller, n *host, e expectation) op {
 	out := response{}
 	o := c.try(ctx, n, op{Action: "Encrypt", Object: e.use}, map[string]string{"KeyId": e.use, "Plaintext": plaintext}, &out)
 	if o.Outcome != done && o.Outcome != refused {
@@ -112,7 +112,7 @@ func (l *load) checkEncrypt(ctx context.Context, c *caller, n *node, e expectati
 		if o.Outcome == refused {
 			got = "was rejected with " + o.Code
 		}
-		l.fail(fmt.Sprintf("after %s was acknowledged, Encrypt with %s at %s %s (from %v to %v)", e.after, e.use, n.id,
+		l.fail(fmt.Sprintf("after %s was acknowledged, Encrypt with %s at %s %s (from %v to %v)", e.after, e.use, n.ID,
 			got, time.Duration(o.Start), time.Duration(o.End)))
 	}
 	return o

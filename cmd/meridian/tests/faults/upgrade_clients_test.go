@@ -10,14 +10,14 @@ import (
 	"time"
 
 	"meridian/cluster/api/client"
+	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
 )
 
 // clients call the region as applications do, through the Go client, which fails over between all nodes.
 type clients struct {
-	run     *run
-	stop    context.CancelFunc
-	workers sync.WaitGroup
+	*harness.Load
+	run *run
 
 	mu       sync.Mutex
 	calls    int
@@ -30,19 +30,17 @@ type clients struct {
 // startClients starts one client for each node. Each client tries its own node first, and fails over to the others.
 func startClients(r *run) *clients {
 	r.Helper()
-	ctx, stop := context.WithCancel(context.Background())
-	c := &clients{run: r, stop: stop}
-	r.Cleanup(c.wait)
+	c := &clients{Load: harness.NewLoad(r), run: r}
 	for i := range r.region.nodes {
 		var endpoints []string
 		for j := range r.region.nodes {
-			endpoints = append(endpoints, "http://"+r.region.nodes[(i+j)%len(r.region.nodes)].api)
+			endpoints = append(endpoints, "http://"+r.region.nodes[(i+j)%len(r.region.nodes)].HTTP)
 		}
 		one, err := client.New(client.Config{Endpoints: endpoints, AccessKeyID: accessKey, Secret: crypto.Secret(secret)})
 		r.must(err)
-		c.workers.Go(func() {
+		c.Go(func() {
 			defer one.Close()
-			for round := 0; ctx.Err() == nil; round++ {
+			for round := 0; c.Ctx.Err() == nil; round++ {
 				c.useKey(one, fmt.Sprintf("alias/client-%d-%d", i, round))
 			}
 		})
@@ -111,15 +109,10 @@ func (c *clients) fail(text string) {
 	c.failures = append(c.failures, text)
 }
 
-func (c *clients) wait() {
-	c.stop()
-	c.workers.Wait()
-}
-
 // end stops the clients and reports what they saw.
 func (c *clients) end() {
 	c.run.Helper()
-	c.wait()
+	c.Stop()
 	for _, text := range c.failures[:min(len(c.failures), 20)] {
 		c.run.Error(text)
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"meridian/cmd/meridian/tests/harness"
 	"meridian/store"
 )
 
@@ -20,7 +21,7 @@ func TestStoppedRegionStartsOnThisBuild(t *testing.T) {
 	t.Parallel()
 	t.Run("with the whole log", func(t *testing.T) {
 		t.Parallel()
-		stopAndStart(newIdleUpgrade(t), func(*node) {})
+		stopAndStart(newIdleUpgrade(t), func(*host) {})
 	})
 	t.Run("with a compacted log", func(t *testing.T) {
 		t.Parallel()
@@ -37,13 +38,12 @@ func newIdleUpgrade(t *testing.T, set ...string) *upgrade {
 	r := &run{TB: t, region: region, load: newLoad(t, region, *seed), rand: rand.New(rand.NewPCG(*seed, 0))}
 	r.startRelease(*earlier)
 	r.load.begin(sizes{})
-	t.Cleanup(r.load.end)
 	return &upgrade{run: r}
 }
 
 // stopAndStart fills a region, damages two of its nodes, and upgrades all nodes at once. It calls whileLagging while
 // only the lagging node is down.
-func stopAndStart(u *upgrade, whileLagging func(*node)) {
+func stopAndStart(u *upgrade, whileLagging func(*host)) {
 	all := u.region.nodes
 	intact := u.region.leader()
 	followers := u.region.without(intact)
@@ -66,7 +66,7 @@ func stopAndStart(u *upgrade, whileLagging func(*node)) {
 	u.must(os.Remove(inData(stateless, "state.db")))
 	u.must(os.RemoveAll(inData(stateless, "snapshots")))
 
-	u.install(*binary, all...)
+	u.install(harness.Binary, all...)
 	u.region.start(all...)
 	u.region.waitReady(all...)
 	u.awaitLevel(store.FloorLevel)
@@ -86,12 +86,12 @@ func stopAndStart(u *upgrade, whileLagging func(*node)) {
 }
 
 // encryptUnderNewKeys creates and rotates a key on each of the given nodes, and keeps a ciphertext of each version.
-func (u *upgrade) encryptUnderNewKeys(nodes ...*node) {
+func (u *upgrade) encryptUnderNewKeys(nodes ...*host) {
 	u.Helper()
 	for _, n := range nodes {
 		call := func(action string, params map[string]string) (out response) {
 			u.Helper()
-			u.administer([]*node{n}, op{Action: action}, params, &out)
+			u.administer([]*host{n}, op{Action: action}, params, &out)
 			return out
 		}
 		key := call("CreateKey", nil).KeyMetadata.KeyId

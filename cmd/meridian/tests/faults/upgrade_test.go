@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"meridian/cmd/meridian/tests/harness"
 	"meridian/store"
 )
 
@@ -88,9 +89,9 @@ const trailingLogs = 100
 func upgradeThereAndBack(u *upgrade) {
 	u.awaitLevel(store.FloorLevel)
 	u.createUser()
-	u.replaceAll(*binary)
+	u.replaceAll(harness.Binary)
 	u.replaceAll(*earlier)
-	u.replaceAll(*binary)
+	u.replaceAll(harness.Binary)
 	u.changeMembers()
 }
 
@@ -101,14 +102,14 @@ func upgradeLeaderLast(u *upgrade) {
 	if level := u.status(leader).FeatureLevel; level >= store.FloorLevel {
 		u.Fatalf("the region has feature level %d before the upgrade, want less than %d", level, store.FloorLevel)
 	}
-	u.replace(followers[0], *binary, func() {})
+	u.replace(followers[0], harness.Binary, func() {})
 	u.awaitLevel(store.FloorLevel)
 	if u.region.leader() == followers[0] {
-		u.Fatalf("%s has become the leader, so the test does not show that a follower raises the level", followers[0].id)
+		u.Fatalf("%s has become the leader, so the test does not show that a follower raises the level", followers[0].ID)
 	}
 	u.createUser()
-	u.replace(followers[1], *binary, func() {})
-	u.replace(leader, *binary, func() {})
+	u.replace(followers[1], harness.Binary, func() {})
+	u.replace(leader, harness.Binary, func() {})
 	u.replaceAll(*earlier)
 }
 
@@ -127,19 +128,18 @@ type nodeStatus struct {
 	LastLog      int    `json:"last_log"`
 }
 
-func (n *node) readStatus() (nodeStatus, error) {
-	resp, err := opsClient.Get("http://" + n.ops + "/status")
+func (n *host) readStatus() (nodeStatus, error) {
+	text, err := harness.GetOps(&n.Node, "/status", opsTimeout)
 	if err != nil {
 		return nodeStatus{}, err
 	}
-	defer resp.Body.Close()
 	var page struct{ Status nodeStatus }
-	err = json.NewDecoder(resp.Body).Decode(&page)
+	err = json.Unmarshal([]byte(text), &page)
 	return page.Status, err
 }
 
 // status returns the status of a running node.
-func (r *run) status(n *node) (s nodeStatus) {
+func (r *run) status(n *host) (s nodeStatus) {
 	r.Helper()
 	r.retry(func() (err error) {
 		s, err = n.readStatus()
@@ -154,7 +154,7 @@ func (r *run) awaitLevel(want uint32) {
 	for _, n := range r.region.nodes {
 		r.retry(func() error {
 			if level := r.status(n).FeatureLevel; level < want {
-				return fmt.Errorf("%s has feature level %d, want %d", n.id, level, want)
+				return fmt.Errorf("%s has feature level %d, want %d", n.ID, level, want)
 			}
 			return nil
 		})
@@ -181,7 +181,7 @@ func (u *upgrade) replaceAll(build string) {
 	before := first.logged(mark)
 	u.replace(first, build, func() { u.outrun(first) })
 	if !eventually(waitLimit, func() bool { return first.logged(mark) > before }) {
-		u.Errorf("%s took no snapshot from a node of the other build", first.id)
+		u.Errorf("%s took no snapshot from a node of the other build", first.ID)
 	}
 	for _, n := range append(followers[1:], leader) {
 		u.replace(n, build, func() {})
@@ -189,9 +189,9 @@ func (u *upgrade) replaceAll(build string) {
 }
 
 // replace restarts a node with the given build, and then checks the ciphertexts and the state of every node.
-func (u *upgrade) replace(n *node, build string, whileDown func()) {
+func (u *upgrade) replace(n *host, build string, whileDown func()) {
 	u.Helper()
-	u.withFault("replace the binary of", []*node{n}, func() {
+	u.withFault("replace the binary of", []*host{n}, func() {
 		u.region.stop(n)
 		u.install(build, n)
 		whileDown()
@@ -213,7 +213,7 @@ func (u *upgrade) changeMembers() {
 	u.importCA()
 	u.addVoter()
 	first := u.region.nodes[0]
-	u.withFault("remove", []*node{first}, func() { u.remove(first) })
+	u.withFault("remove", []*host{first}, func() { u.remove(first) })
 	u.awaitMembers()
 	u.checkCiphertexts()
 	u.sameState()
@@ -221,7 +221,7 @@ func (u *upgrade) changeMembers() {
 
 func (u *upgrade) addVoter(flags ...string) {
 	n := u.region.spare[0]
-	u.withFault("join", []*node{n}, func() {
+	u.withFault("join", []*host{n}, func() {
 		u.join(n, flags...)
 		u.waitUsable(n)
 	})
@@ -230,7 +230,7 @@ func (u *upgrade) addVoter(flags ...string) {
 
 // outrun leaves a stopped node so far behind that it will need a snapshot. It makes writes until every running node has
 // compacted away log entries that the stopped node lacks.
-func (u *upgrade) outrun(stopped *node) {
+func (u *upgrade) outrun(stopped *host) {
 	u.Helper()
 	// The log of the stopped node may reach past its own snapshot, but not past the leader's log.
 	status, err := u.region.leader(stopped).readStatus()
@@ -242,16 +242,16 @@ func (u *upgrade) outrun(stopped *node) {
 	u.writeMany(2 * trailingLogs)
 	for _, n := range u.region.without(stopped) {
 		if !eventually(waitLimit, func() bool { return u.newestSnapshot(n) > bound }) {
-			u.Fatalf("%s has no snapshot beyond index %d", n.id, bound)
+			u.Fatalf("%s has no snapshot beyond index %d", n.ID, bound)
 		}
 	}
 }
 
 // newestSnapshot is the index of a node's newest snapshot, by the name of its
 // directory, TERM-INDEX-TIME. It is 0 if the node has none.
-func (u *upgrade) newestSnapshot(n *node) (newest int) {
+func (u *upgrade) newestSnapshot(n *host) (newest int) {
 	u.Helper()
-	names, err := filepath.Glob(filepath.Join(n.data, "snapshots", "*-*-*[0-9]"))
+	names, err := filepath.Glob(filepath.Join(n.DataDir, "snapshots", "*-*-*[0-9]"))
 	u.must(err)
 	for _, name := range names {
 		index, err := strconv.Atoi(strings.Split(filepath.Base(name), "-")[1])
@@ -263,7 +263,7 @@ func (u *upgrade) newestSnapshot(n *node) (newest int) {
 
 // install replaces each node's binary with the given build. Like an operator, it writes the new file beside the old
 // one, and then renames it.
-func (r *run) install(build string, nodes ...*node) {
+func (r *run) install(build string, nodes ...*host) {
 	r.Helper()
 	for _, n := range nodes {
 		if n.binary == "" {
@@ -279,17 +279,17 @@ func (r *run) install(build string, nodes ...*node) {
 
 // waitUsable waits until a node that reports ready also encrypts. That can take a moment: the node may return 503 for a
 // request that was signed before it started, and the time in a signature is rounded down to the second.
-func (u *upgrade) waitUsable(n *node) {
+func (u *upgrade) waitUsable(n *host) {
 	u.Helper()
 	c := u.load.caller("waiting")
 	defer c.close()
 	var last op
 	if !eventually(waitLimit, func() bool { _, last = u.encrypt(c, n); return last.Outcome == done }) {
-		u.Fatalf("%s does not encrypt: %s %s %s", n.id, last.Outcome, last.Code, last.Error)
+		u.Fatalf("%s does not encrypt: %s %s %s", n.ID, last.Outcome, last.Code, last.Error)
 	}
 }
 
-func (u *upgrade) encrypt(c *caller, n *node) (blob string, o op) {
+func (u *upgrade) encrypt(c *caller, n *host) (blob string, o op) {
 	var out response
 	o = c.try(context.Background(), n, op{Action: "Encrypt", Object: u.load.stable},
 		map[string]string{"KeyId": u.load.stable, "Plaintext": plaintext}, &out)
@@ -305,7 +305,7 @@ func (u *upgrade) checkCiphertexts() {
 	for _, n := range u.region.nodes {
 		blob, o := u.encrypt(c, n)
 		if o.Outcome != done {
-			u.Fatalf("%s does not encrypt: %s %s %s", n.id, o.Outcome, o.Code, o.Error)
+			u.Fatalf("%s does not encrypt: %s %s %s", n.ID, o.Outcome, o.Code, o.Error)
 		}
 		u.sealed = append(u.sealed, blob)
 	}
@@ -315,7 +315,7 @@ func (u *upgrade) checkCiphertexts() {
 			o := c.try(context.Background(), n, op{Action: "Decrypt", Object: u.load.stable},
 				map[string]string{"CiphertextBlob": blob}, &out)
 			if o.Outcome != done || out.Plaintext != plaintext {
-				u.Errorf("%s does not decrypt ciphertext %d of %d: %s %s %s", n.id, i+1, len(u.sealed), o.Outcome, o.Code, o.Error)
+				u.Errorf("%s does not decrypt ciphertext %d of %d: %s %s %s", n.ID, i+1, len(u.sealed), o.Outcome, o.Code, o.Error)
 			}
 		}
 	}
@@ -329,15 +329,15 @@ func (u *upgrade) checkCiphertexts() {
 func (u *upgrade) sameState() {
 	u.Helper()
 	since := float64(time.Now().Unix())
-	agrees := func(n *node) bool {
-		if !n.proc.running() { // A node exits if its state differs from the majority's.
-			u.Fatalf("%s ended: %s%s", n.id, n.proc.ending(), n.logTail())
+	agrees := func(n *host) bool {
+		if !n.proc.Running() { // A node exits if its state differs from the majority's.
+			u.Fatalf("%s ended: %s%s", n.ID, n.proc.ExitStatus(), n.LogTail())
 		}
 		at, _ := n.metric("meridian_state_compared_timestamp_seconds")
 		differs, ok := n.metric("meridian_state_differs")
 		return ok && differs == 0 && at > since
 	}
-	if !eventually(waitLimit, func() bool { return !slices.ContainsFunc(u.region.nodes, func(n *node) bool { return !agrees(n) }) }) {
+	if !eventually(waitLimit, func() bool { return !slices.ContainsFunc(u.region.nodes, func(n *host) bool { return !agrees(n) }) }) {
 		u.Error("the nodes do not find their states equal")
 	}
 }

@@ -49,7 +49,7 @@ func (u *upgrade) encryptEverywhere(user *caller, what, key, code string) {
 	for _, n := range u.region.nodes {
 		o := user.try(context.Background(), n, op{Action: "Encrypt", Object: key}, params, nil)
 		if o.Code != code || code == "" && o.Outcome != done {
-			u.Errorf("a user's Encrypt with %s at %s: %s %s %s, want code %q", what, n.id, o.Outcome, o.Code, o.Error, code)
+			u.Errorf("a user's Encrypt with %s at %s: %s %s %s, want code %q", what, n.ID, o.Outcome, o.Code, o.Error, code)
 		}
 	}
 }

@@ -14,7 +14,7 @@ func ram(action string) op { return op{Action: action, Version: client.RAMVersio
 // administer retries a write as root on the given nodes until it is acknowledged, and returns the last attempt. The
 // second result is false if an earlier attempt had an unknown outcome. The write may then have been applied at a lower
 // log index than the last attempt reports.
-func (r *run) administer(at []*node, o op, params map[string]string, out *response) (last op, exact bool) {
+func (r *run) administer(at []*host, o op, params map[string]string, out *response) (last op, exact bool) {
 	r.Helper()
 	exact = true
 	r.retry(func() error {
@@ -24,7 +24,7 @@ func (r *run) administer(at []*node, o op, params map[string]string, out *respon
 		last = c.try(context.Background(), n, o, params, out)
 		switch {
 		case last.Outcome == refused && exact:
-			r.Fatalf("%s was refused at %s: %s", o.Action, n.id, last.Code)
+			r.Fatalf("%s was refused at %s: %s", o.Action, n.ID, last.Code)
 		case last.Outcome == refused:
 			// The retry was rejected because an earlier attempt took effect. Make an unrelated write as a barrier:
 			// once it is acknowledged, all nodes have applied the earlier attempt too.
@@ -33,7 +33,7 @@ func (r *run) administer(at []*node, o op, params map[string]string, out *respon
 		}
 		exact = exact && last.Outcome != unknown
 		if last.Outcome != done {
-			return fmt.Errorf("%s at %s: %s %s %s", o.Action, n.id, last.Outcome, last.Code, last.Error)
+			return fmt.Errorf("%s at %s: %s %s %s", o.Action, n.ID, last.Outcome, last.Code, last.Error)
 		}
 		return nil
 	})

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/devregion"
 )
@@ -149,6 +150,35 @@ func (h *Hosts) StartMember(n *devregion.Node) {
 	h.Start(n)
 	h.WaitReady(n)
 	h.Region.Nodes = append(h.Region.Nodes, n)
+}
+
+// WaitForVoters waits until a running member lists as many members as Region.Nodes has, three of which vote. The region
+// then tolerates the loss of a node.
+func (h *Hosts) WaitForVoters() {
+	h.T.Helper()
+	c := RootClient(h.T, h.RunningMembers()[0])
+	Retry(h.T, "waiting for the voters of "+h.Region.ID, func() error {
+		var described struct {
+			Nodes struct{ Node []struct{ Role string } }
+		}
+		_, err := c.CallMeridian(h.T.Context(), protocol.ActionDescribeCluster, nil, &described)
+		voters := 0
+		for _, n := range described.Nodes.Node {
+			if n.Role == "leader" || n.Role == "voter" {
+				voters++
+			}
+		}
+		if err == nil && (voters < 3 || len(described.Nodes.Node) != len(h.Region.Nodes)) {
+			return fmt.Errorf("the members are %v", described.Nodes.Node)
+		}
+		return err
+	})
+}
+
+// RunningMembers returns the members whose servers are running.
+func (h *Hosts) RunningMembers() []*devregion.Node {
+	exited := func(n *devregion.Node) bool { return !h.Running[n].Running() }
+	return slices.DeleteFunc(slices.Clone(h.Region.Nodes), exited)
 }
 
 // Run runs a subcommand on a node's host, and returns its standard output. The error includes its standard error.

@@ -15,6 +15,7 @@ import (
 	"meridian/crypto"
 	"meridian/store/durable"
 	"meridian/store/seal"
+	"meridian/store/storetest/must"
 )
 
 // providerScript "encrypts" a node key with Base64 and ROT13, and appends every key that it is given to the file
@@ -47,18 +48,11 @@ type Provider struct {
 
 func newProvider(t testing.TB, nodeKey string) *Provider {
 	p := &Provider{NodeKey: nodeKey, t: t, dir: t.TempDir()}
-	p.must(os.WriteFile(p.path("provider"), []byte(providerScript), 0o700))
+	must.OK(p.t, os.WriteFile(p.path("provider"), []byte(providerScript), 0o700))
 	return p
 }
 
 func (p *Provider) path(name string) string { return filepath.Join(p.dir, name) }
-
-func (p *Provider) must(err error) {
-	p.t.Helper()
-	if err != nil {
-		p.t.Fatal(err)
-	}
-}
 
 func (p *Provider) settings() []string {
 	return []string{
@@ -73,8 +67,8 @@ func (p *Provider) settings() []string {
 // selects the point at which the node stops.
 func (p *Provider) HoldWhile(path string) {
 	p.t.Helper()
-	p.must(os.RemoveAll(p.path("held")))
-	p.must(durable.WriteFile(p.path("hold"), []byte(path), 0o600)) // a hanging call must never see an empty file
+	must.OK(p.t, os.RemoveAll(p.path("held")))
+	must.OK(p.t, durable.WriteFile(p.path("hold"), []byte(path), 0o600)) // a hanging call must never see an empty file
 }
 
 // WaitHeld waits until a call has started to hang since HoldWhile.
@@ -92,14 +86,14 @@ func (p *Provider) WaitHeld() {
 // ReturnGarbage makes decryption return random bytes, also in a call that is hanging.
 func (p *Provider) ReturnGarbage() {
 	p.t.Helper()
-	p.must(os.WriteFile(p.path("garbage"), nil, 0o600))
-	p.must(os.RemoveAll(p.path("hold")))
+	must.OK(p.t, os.WriteFile(p.path("garbage"), nil, 0o600))
+	must.OK(p.t, os.RemoveAll(p.path("hold")))
 }
 
 // Repair undoes HoldWhile and ReturnGarbage.
 func (p *Provider) Repair() {
 	p.t.Helper()
-	p.must(errors.Join(os.RemoveAll(p.path("hold")), os.RemoveAll(p.path("garbage"))))
+	must.OK(p.t, errors.Join(os.RemoveAll(p.path("hold")), os.RemoveAll(p.path("garbage"))))
 }
 
 // Keys returns every key that the provider has been asked to encrypt.
@@ -107,7 +101,7 @@ func (p *Provider) Keys() [][]byte {
 	p.t.Helper()
 	all, err := os.ReadFile(p.path("keys"))
 	if !errors.Is(err, fs.ErrNotExist) {
-		p.must(err)
+		must.OK(p.t, err)
 	}
 	return slices.Collect(slices.Chunk(all, crypto.KeyBytes))
 }
@@ -116,8 +110,8 @@ func (p *Provider) Keys() [][]byte {
 func (p *Provider) CurrentKey() *seal.NodeKey {
 	p.t.Helper()
 	key := seal.NewNodeKey(p.NodeKey, unscrambler{p})
-	p.must(key.Load(p.t.Context()))
-	p.t.Cleanup(func() { p.must(key.Close()) })
+	must.OK(p.t, key.Load(p.t.Context()))
+	p.t.Cleanup(func() { must.OK(p.t, key.Close()) })
 	return key
 }
 

@@ -166,13 +166,12 @@ func (r *Regions) Leader(region *devregion.Region) *devregion.Node {
 
 // Others returns all nodes of the region except one.
 func Others(region *devregion.Region, except *devregion.Node) []*devregion.Node {
-	var list []*devregion.Node
-	for _, n := range region.Nodes {
-		if n != except {
-			list = append(list, n)
-		}
-	}
-	return list
+	return Without(region.Nodes, except)
+}
+
+// Without returns a copy of a list of nodes without the given ones.
+func Without[N comparable](nodes []N, except ...N) []N {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n N) bool { return slices.Contains(except, n) })
 }
 
 // Client returns a client that tries the given nodes in order, or all nodes of the region if none is given.

@@ -53,7 +53,7 @@ func TestErasureWhileNodeIsAway(t *testing.T) {
 
 			rotation.finish()
 			// Call the node that reported the end of the rotation, because the others may not have applied it yet.
-			e.client = r.at(r.running()[0])
+			e.client = r.at(r.RunningMembers()[0])
 			found, named, needsRotation := e.openedBy("after the rotation")
 			isNodeKey := func(name string) bool { return strings.Contains(name, "node/") }
 			if needsRotation || slices.ContainsFunc(slices.Concat(found, named), isNodeKey) {

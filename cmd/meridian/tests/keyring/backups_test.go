@@ -13,6 +13,7 @@ import (
 
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/store/storetest/must"
 )
@@ -69,7 +70,7 @@ func TestKillDuringScheduledBackup(t *testing.T) {
 
 // killAtCall uses strace to kill a node as it enters the given system call on a temporary file. That file must still
 // exist afterwards.
-func (r *region) killAtCall(n *node, call, path string) {
+func (r *region) killAtCall(n *devregion.Node, call, path string) {
 	r.T.Helper()
 	r.load.exclude(n)
 	server := r.Running[n]

@@ -22,7 +22,7 @@ import (
 //   - If role is leader, the leader is killed as the request arrives. The command must still succeed.
 //   - If role is follower, the follower is killed after it has served the request, and the response is lost. The command
 //     must fail, and then succeed when it is repeated on another node.
-func (r *region) interrupt(role, action string, args ...string) (victim *node) {
+func (r *region) interrupt(role, action string, args ...string) (victim *devregion.Node) {
 	r.T.Helper()
 	victim, others := r.pick(role)
 	var requested, killed atomic.Bool
@@ -140,17 +140,17 @@ func TestKillDuringJoinAndRemoval(t *testing.T) {
 	r.finish()
 }
 
-func (r *region) encryptWithNewKey() ciphertext {
+func (r *region) encryptWithNewKey() harness.Ciphertext {
 	r.T.Helper()
-	c := r.at(r.running()[0])
-	made, err := encrypt(r.T.Context(), c, harness.CreateKey(r.T, c))
+	c := r.at(r.RunningMembers()[0])
+	made, err := harness.Encrypt(r.T.Context(), c, harness.CreateKey(r.T, c))
 	must.OK(r.T, err)
 	return made
 }
 
 // joinAcrossKill joins a new non-voter, and meanwhile kills a node with the given role (leader or follower). The kill
 // comes after the region has admitted the new node, but before the new node has its node key.
-func (r *region) joinAcrossKill(role string) *node {
+func (r *region) joinAcrossKill(role string) *devregion.Node {
 	r.T.Helper()
 	token := r.Token()
 	victim, _ := r.pick(role)

@@ -30,10 +30,10 @@ type erasure struct {
 	copies      *search
 	keyFiles    map[string]string // the paths of the root key and the recovery keys, by their names in the keyring
 	destroyedID string
-	destroyed   ciphertext
+	destroyed   harness.Ciphertext
 	deletedID   string
-	deleted     ciphertext // a ciphertext of the key that is deleted, but can still be undeleted
-	live        ciphertext
+	deleted     harness.Ciphertext // a ciphertext of the key that is deleted, but can still be undeleted
+	live        harness.Ciphertext
 }
 
 // A KMS key is destroyed, but an attacker has earlier copies of the region's files. They hold the key's material,
@@ -94,10 +94,10 @@ func (e *erasure) waitForNodeKeys() {
 // checkOtherKeys checks that the two KMS keys that were not destroyed still decrypt. One of them is soft-deleted, so it
 // is undeleted first.
 func (e *erasure) checkOtherKeys(t *testing.T) {
-	must.OK(t, e.live.decrypt(t.Context(), e.client))
+	must.OK(t, e.live.Decrypt(t.Context(), e.client))
 	harness.MustMeridian[struct{}](t, e.client, protocol.ActionUndeleteKey, params{"KeyId": e.deletedID})
 	harness.Must[struct{}](t, e.client, protocol.ActionEnableKey, params{"KeyId": e.deletedID})
-	if err := e.deleted.decrypt(t.Context(), e.client); err != nil {
+	if err := e.deleted.Decrypt(t.Context(), e.client); err != nil {
 		t.Errorf("a key that was deleted before the rotations does not decrypt after it is undeleted: %v", err)
 	}
 }
@@ -121,7 +121,7 @@ func prepareDestroyedKey(t *testing.T, set ...string) *erasure {
 	_, e.live = p.createKey(0)
 	p.advance(4*day-time.Hour, "the first key is deleted", isDeleted(destroyedID))
 	e.copies = newSearch(t, e.region.ID, p.nodes[0].Status().ClusterID)
-	eventually(t, "copying a snapshot and a backup that have the key", func() error {
+	harness.Retry(t, "copying a snapshot and a backup that have the key", func() error {
 		e.copies.addFiles(e.Layout.Dir)
 		e.copies.addFiles(e.backups)
 		return checkEveryPlace(e.copies.recover(seal.Path(filepath.Join(e.region.Dir, "root.key")), destroyed))
@@ -140,7 +140,7 @@ func (e *erasure) start() {
 	e.Start(e.region.Nodes...)
 	e.WaitReady(e.region.Nodes...)
 	e.client = e.Client(e.region)
-	if err := e.destroyed.decrypt(e.T.Context(), e.client); err == nil {
+	if err := e.destroyed.Decrypt(e.T.Context(), e.client); err == nil {
 		e.T.Fatal("the destroyed key still decrypts")
 	}
 }
@@ -182,7 +182,7 @@ func (e *erasure) removeHolder(name, kept string) {
 }
 
 // hostKeys returns the keys in a node's key file, and in any file beside it that has a similar name.
-func (e *erasure) hostKeys(n *node) (keys []seal.Provider) {
+func (e *erasure) hostKeys(n *devregion.Node) (keys []seal.Provider) {
 	if e.hosts != nil {
 		return []seal.Provider{e.hosts.Providers[n].CurrentKey()}
 	}

@@ -22,6 +22,7 @@ import (
 	"meridian/cluster/node/clustertest"
 	"meridian/cluster/node/settings"
 	"meridian/cluster/protocol"
+	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
 	"meridian/store"
@@ -58,15 +59,15 @@ func TestStolenCertificateLeads(t *testing.T) {
 			r.Start(r.Region.Nodes...)
 			r.wantSealed(earlier, r.Region.Nodes...)
 			r.kill(r.Region.Nodes...)
-			r.load.stop()
+			r.load.Stop()
 
 			// Search all files for wrapped key material. The attacker's key must not unwrap any of it. To show that the
 			// search works, the real recovery key must unwrap some.
 			files := newSearch(t, r.Region.ID, f.manifest.ClusterID)
 			files.addFiles(r.Dir)
 			files.addFiles(r.backups)
-			made := r.load.ciphertexts.all()
-			for _, c := range []ciphertext{made[0], made[len(made)-1]} {
+			made := r.load.ciphertexts.All()
+			for _, c := range []harness.Ciphertext{made[0], made[len(made)-1]} {
 				if len(files.recover(openKey(t, r.recoveryKey), c)) == 0 {
 					t.Error("the search finds nothing even with the recovery key")
 				}
@@ -88,11 +89,11 @@ func TestStolenCertificateLeads(t *testing.T) {
 
 // poseAsLeader uses a dead node's certificate to append a command to the Raft log of one of the two other nodes. It
 // picks the node with the longer log, which then wins the next election and commits the command.
-func (r *region) poseAsLeader(stolen *node, others []*node, c *storepb.Command) {
+func (r *region) poseAsLeader(stolen *devregion.Node, others []*devregion.Node, c *storepb.Command) {
 	thief := r.peer(stolen)
-	eventually(r.T, "acting as the leader", func() error {
+	harness.Retry(r.T, "acting as the leader", func() error {
 		term := r.status(others[0]).Term + 10
-		var longest *node
+		var longest *devregion.Node
 		var end protocol.LogPosition
 		for _, n := range others {
 			if err := thief.Lead(voter(n), term, protocol.LogPosition{}); err != nil {
@@ -110,10 +111,10 @@ func (r *region) poseAsLeader(stolen *node, others []*node, c *storepb.Command) 
 }
 
 // wantSealed waits until the given nodes have failed to open the keyring. CreateKey and Decrypt must then fail on them.
-func (r *region) wantSealed(earlier *load, nodes ...*node) {
+func (r *region) wantSealed(earlier *load, nodes ...*devregion.Node) {
 	r.T.Helper()
 	for _, n := range nodes {
-		eventually(r.T, "waiting until "+n.ID+" is sealed", func() error {
+		harness.Retry(r.T, "waiting until "+n.ID+" is sealed", func() error {
 			var response struct{ Status protocol.NodeStatus }
 			_, text := harness.TryGet(n.OpsURL() + "/status")
 			err := json.Unmarshal([]byte(text), &response)
@@ -125,7 +126,7 @@ func (r *region) wantSealed(earlier *load, nodes ...*node) {
 		})
 		c := r.at(n)
 		_, errWrap := c.CreateKey(r.T.Context(), client.CreateKeyRequest{})
-		errUnwrap := earlier.ciphertexts.pick().decrypt(r.T.Context(), c)
+		errUnwrap := earlier.ciphertexts.Next().Decrypt(r.T.Context(), c)
 		if errWrap == nil || errUnwrap == nil {
 			r.T.Errorf("at the sealed node %s, CreateKey returns %v and Decrypt returns %v; want both to fail",
 				n.ID, errWrap, errUnwrap)
@@ -135,10 +136,10 @@ func (r *region) wantSealed(earlier *load, nodes ...*node) {
 
 // rejectForgedKeyrings uses a node's certificate to send the leader forged keyrings, as writes that a follower
 // forwards. The leader must reject them.
-func (r *region) rejectForgedKeyrings(stolen *node) {
+func (r *region) rejectForgedKeyrings(stolen *devregion.Node) {
 	r.T.Helper()
 	for _, kind := range []string{ownKeyring, ownHolder} {
-		eventually(r.T, "forwarding "+kind, func() error {
+		harness.Retry(r.T, "forwarding "+kind, func() error {
 			forged := r.newForger(r.saveBackup()).forge(kind)
 			result, err := r.peer(stolen).Forward(r.T.Context(), voter(r.Leader(r.Region)), setKeyring(forged))
 			switch {
@@ -156,7 +157,7 @@ func (r *region) rejectForgedKeyrings(stolen *node) {
 
 // rejectForgedBackups makes forged backups from a real one, with correct checksums. On a spare host, both checking and
 // restoring each of them must fail.
-func (r *region) rejectForgedBackups(saved string, spare *node, restoreFlags []string) {
+func (r *region) rejectForgedBackups(saved string, spare *devregion.Node, restoreFlags []string) {
 	r.T.Helper()
 	r.checkBackups(r.recoveryKey, saved)
 	f := r.newForger(saved)
@@ -296,7 +297,7 @@ func setKeyring(c *storepb.SetKeyring) *storepb.Command {
 }
 
 // peer returns a fake cluster member that authenticates with the given node's certificate.
-func (r *region) peer(n *node) clustertest.Peer {
+func (r *region) peer(n *devregion.Node) clustertest.Peer {
 	files := loadConfig(r.T, n).Listen.Cluster.TLS
 	return clustertest.Peer{
 		Region: r.Region.ID, NodeID: n.ID, Address: "127.0.0.1:0", Advertise: n.Cluster,
@@ -304,13 +305,13 @@ func (r *region) peer(n *node) clustertest.Peer {
 	}
 }
 
-func voter(n *node) settings.Voter { return settings.Voter{ID: n.ID, Address: n.Cluster} }
+func voter(n *devregion.Node) settings.Voter { return settings.Voter{ID: n.ID, Address: n.Cluster} }
 
 // saveBackup returns the path of a new backup.
 func (r *region) saveBackup() string {
 	r.T.Helper()
 	path := filepath.Join(r.T.TempDir(), "saved.backup")
-	r.MustRun(r.running()[0], "backup", "save", path)
+	r.MustRun(r.RunningMembers()[0], "backup", "save", path)
 	return path
 }
 

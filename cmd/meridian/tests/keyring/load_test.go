@@ -3,48 +3,24 @@
 package keyring
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
-	"fmt"
-	"slices"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/base/wait"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/store/storetest/must"
 )
 
-type ciphertext struct{ blob, plaintext []byte }
-
-func encrypt(ctx context.Context, c *client.Client, keyID string) (ciphertext, error) {
-	plaintext := []byte(rand.Text())
-	made, err := c.Encrypt(ctx, client.EncryptRequest{KeyID: keyID, Plaintext: plaintext})
-	if err != nil {
-		return ciphertext{}, err
-	}
-	return ciphertext{made.CiphertextBlob, plaintext}, nil
-}
-
-func (c ciphertext) decrypt(ctx context.Context, at *client.Client) error {
-	opened, err := at.Decrypt(ctx, client.DecryptRequest{CiphertextBlob: c.blob})
-	if err == nil && !bytes.Equal(opened.Plaintext, c.plaintext) {
-		return fmt.Errorf("the plaintext is %q, want %q", opened.Plaintext, c.plaintext)
-	}
-	return err
-}
-
 type accessKey struct{ AccessKeyId, AccessKeySecret string }
 
 // use makes a call that is signed with the access key.
-func (k accessKey) use(ctx context.Context, n *node) error {
-	c, err := plainClient(n, k.AccessKeyId, k.AccessKeySecret)
+func (k accessKey) use(ctx context.Context, n *devregion.Node) error {
+	c, err := harness.PlainClient(n, k.AccessKeyId, k.AccessKeySecret)
 	if err != nil {
 		return err
 	}
@@ -53,37 +29,10 @@ func (k accessKey) use(ctx context.Context, n *node) error {
 	return err
 }
 
-// list is a slice that is safe for concurrent use.
-type list[T any] struct {
-	mu    sync.Mutex
-	items []T
-	next  int
-}
-
-func (l *list[T]) add(item T) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.items = append(l.items, item)
-}
-
-// pick returns the next item, round-robin. The list must not be empty.
-func (l *list[T]) pick() T {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.next = (l.next + 1) % len(l.items)
-	return l.items[l.next]
-}
-
-func (l *list[T]) all() []T {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.Clone(l.items)
-}
-
 // caller calls one node.
 type caller struct {
 	*client.Client
-	node *node
+	node *devregion.Node
 	// outages is odd while the node's calls may fail. It is incremented at the start and end of each outage.
 	outages atomic.Int64
 }
@@ -91,85 +40,74 @@ type caller struct {
 // load is background traffic for a test. It makes calls that wrap and unwrap secrets at every node, without retries. It
 // fails the test if a call fails at a node that was not excluded.
 type load struct {
+	*harness.Load
 	t       *testing.T
-	callers map[*node]*caller
-	stop    func()
-	done    []atomic.Int64 // for each kind of call, how many have succeeded
+	callers map[*devregion.Node]*caller
 
-	keys        list[string]
-	ciphertexts list[ciphertext]
-	accessKeys  list[accessKey]
+	keys        harness.List[string]
+	ciphertexts harness.List[harness.Ciphertext]
+	accessKeys  harness.List[accessKey]
+}
+
+type operation struct {
+	name  string
+	pause time.Duration
+	run   func(*load, context.Context, *caller) error
 }
 
 // operations are the calls that the load repeats at each node, with a pause between two runs. An operation may use the
 // keys and ciphertexts of those listed before it, so startLoad first runs each once, in this order.
-var operations = []struct {
-	name  string
-	pause time.Duration
-	run   func(*load, context.Context, *caller) error
-}{
+var operations = []operation{
 	{"creating a key", time.Second, (*load).createKey},
 	{"creating a key version", time.Second, (*load).createVersion},
 	{"importing material", 4 * time.Second, (*load).importMaterial}, // each import generates an RSA key
 	{"creating an access key", 2 * time.Second, (*load).createAccessKey},
 	{"encrypting", 100 * time.Millisecond, func(l *load, ctx context.Context, c *caller) error {
-		return l.encrypt(ctx, c, l.keys.pick())
+		return l.encrypt(ctx, c, l.keys.Next())
 	}},
 	{"decrypting", 30 * time.Millisecond, func(l *load, ctx context.Context, c *caller) error {
-		return l.ciphertexts.pick().decrypt(ctx, c.Client)
+		return l.ciphertexts.Next().Decrypt(ctx, c.Client)
 	}},
 	{"using an access key", 100 * time.Millisecond, func(l *load, ctx context.Context, c *caller) error {
-		return l.accessKeys.pick().use(ctx, c.node)
+		return l.accessKeys.Next().use(ctx, c.node)
 	}},
 }
 
-func startLoad(t *testing.T, nodes []*node) *load {
-	ctx, cancel := context.WithCancel(t.Context())
-	var workers sync.WaitGroup
-	l := &load{t: t, callers: map[*node]*caller{}, done: make([]atomic.Int64, len(operations))}
-	l.stop = func() {
-		cancel()
-		workers.Wait()
-	}
+func startLoad(t *testing.T, nodes []*devregion.Node) *load {
+	callers := map[*devregion.Node]*caller{}
 	for _, n := range nodes {
-		c, err := plainClient(n, devregion.AccessKeyID, devregion.AccessKeySecret)
-		must.OK(t, err)
-		t.Cleanup(c.Close)
-		l.callers[n] = &caller{Client: c, node: n}
+		callers[n] = &caller{Client: harness.RootClient(t, n), node: n}
 	}
-	t.Cleanup(l.stop)
-	for i, o := range operations {
-		must.OK(t, o.run(l, ctx, l.callers[nodes[0]]))
-		for _, c := range l.callers {
-			workers.Go(func() { l.repeat(ctx, i, c) })
+	l := &load{Load: harness.NewLoad(t), t: t, callers: callers}
+	for _, o := range operations {
+		must.OK(t, o.run(l, l.Ctx, callers[nodes[0]]))
+		for _, c := range callers {
+			l.Repeat(o.pause, func() { l.call(o, c) })
 		}
 	}
 	return l
 }
 
-func (l *load) repeat(ctx context.Context, operation int, c *caller) {
-	o := operations[operation]
-	for wait.Sleep(ctx, o.pause, nil) == nil {
-		outages := c.outages.Load()
-		if outages%2 == 1 {
-			continue
-		}
-		switch err := o.run(l, ctx, c); {
-		case err == nil:
-			l.done[operation].Add(1)
-		case ctx.Err() == nil && c.outages.Load() == outages:
-			l.t.Errorf("%s: %s at %s fails: %v", time.Now().Format(time.StampMilli), o.name, c.node.ID, err)
-		}
+func (l *load) call(o operation, c *caller) {
+	outages := c.outages.Load()
+	if outages%2 == 1 {
+		return
+	}
+	switch err := o.run(l, l.Ctx, c); {
+	case err == nil:
+		l.Count(o.name)
+	case l.Ctx.Err() == nil && c.outages.Load() == outages:
+		l.t.Errorf("%s: %s at %s fails: %v", time.Now().Format(time.StampMilli), o.name, c.node.ID, err)
 	}
 }
 
 // exclude stops the load from calling the given nodes, and allows their calls in progress to fail.
-func (l *load) exclude(nodes ...*node) { l.setExcluded(nodes, 1) }
+func (l *load) exclude(nodes ...*devregion.Node) { l.setExcluded(nodes, 1) }
 
 // include lets the load call nodes again that were excluded.
-func (l *load) include(nodes ...*node) { l.setExcluded(nodes, 0) }
+func (l *load) include(nodes ...*devregion.Node) { l.setExcluded(nodes, 0) }
 
-func (l *load) setExcluded(nodes []*node, parity int64) {
+func (l *load) setExcluded(nodes []*devregion.Node, parity int64) {
 	for _, n := range nodes {
 		if c := l.callers[n]; c != nil && c.outages.Load()%2 != parity {
 			c.outages.Add(1)
@@ -178,9 +116,9 @@ func (l *load) setExcluded(nodes []*node, parity int64) {
 }
 
 func (l *load) encrypt(ctx context.Context, c *caller, keyID string) error {
-	made, err := encrypt(ctx, c.Client, keyID)
+	made, err := harness.Encrypt(ctx, c.Client, keyID)
 	if err == nil {
-		l.ciphertexts.add(made)
+		l.ciphertexts.Add(made)
 	}
 	return err
 }
@@ -190,7 +128,7 @@ func (l *load) createKey(ctx context.Context, c *caller) error {
 	if err != nil {
 		return err
 	}
-	l.keys.add(created.KeyMetadata.KeyID)
+	l.keys.Add(created.KeyMetadata.KeyID)
 	return l.encrypt(ctx, c, created.KeyMetadata.KeyID)
 }
 
@@ -245,54 +183,44 @@ func (l *load) createAccessKey(ctx context.Context, c *caller) error {
 			return err
 		}
 	}
-	l.accessKeys.add(created.AccessKey)
+	l.accessKeys.Add(created.AccessKey)
 	return created.AccessKey.use(ctx, c.node)
 }
 
 // waitForProgress waits until each kind of call that the load makes has succeeded once more.
 func (l *load) waitForProgress(t testing.TB) {
 	t.Helper()
-	before := make([]int64, len(operations))
-	for i := range before {
-		before[i] = l.done[i].Load()
+	var kinds []string
+	for _, o := range operations {
+		kinds = append(kinds, o.name)
 	}
-	eventually(t, "waiting for the load", func() error {
-		for i, o := range operations {
-			if l.done[i].Load() == before[i] {
-				return fmt.Errorf("%s does not succeed", o.name)
-			}
-		}
-		return nil
-	})
+	l.WaitForCalls(t, 1, kinds...)
 }
 
 // resultsSoFar returns a stopped copy of the load, with the ciphertexts and access keys that it has created so far.
 func (l *load) resultsSoFar() *load {
 	past := new(load)
-	past.ciphertexts.items = l.ciphertexts.all()
-	past.accessKeys.items = l.accessKeys.all()
+	past.ciphertexts.Add(l.ciphertexts.All()...)
+	past.accessKeys.Add(l.accessKeys.All()...)
 	return past
 }
 
 // verify decrypts every ciphertext and uses every access key. The load must have stopped.
-func (l *load) verify(t testing.TB, nodes []*node) {
+func (l *load) verify(t testing.TB, nodes []*devregion.Node) {
 	t.Helper()
 	var clients []*client.Client
 	for _, n := range nodes {
-		c, err := plainClient(n, devregion.AccessKeyID, devregion.AccessKeySecret)
-		must.OK(t, err)
-		defer c.Close()
-		clients = append(clients, c)
+		clients = append(clients, harness.RootClient(t, n))
 	}
-	for i, c := range l.ciphertexts.items {
-		if err := c.decrypt(t.Context(), clients[i%len(nodes)]); err != nil {
+	for i, c := range l.ciphertexts.All() {
+		if err := c.Decrypt(t.Context(), clients[i%len(nodes)]); err != nil {
 			t.Fatalf("an earlier ciphertext does not decrypt: %v", err)
 		}
 	}
-	for i, k := range l.accessKeys.items {
+	for i, k := range l.accessKeys.All() {
 		if err := k.use(t.Context(), nodes[i%len(nodes)]); err != nil {
 			t.Fatalf("an earlier access key does not work: %v", err)
 		}
 	}
-	t.Logf("%d ciphertexts decrypt, and %d access keys work", len(l.ciphertexts.items), len(l.accessKeys.items))
+	t.Logf("%d ciphertexts decrypt, and %d access keys work", len(l.ciphertexts.All()), len(l.accessKeys.All()))
 }

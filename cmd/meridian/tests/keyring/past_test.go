@@ -11,11 +11,12 @@ import (
 	"testing"
 	"time"
 
-	clusternode "meridian/cluster/node"
+	"meridian/cluster/node"
 	"meridian/cluster/node/clustertest"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/internal/nodeconfig"
+	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/seal"
@@ -31,19 +32,19 @@ const day = 24 * time.Hour
 type past struct {
 	t      *testing.T
 	region *devregion.Region
-	nodes  []*clusternode.Node
+	nodes  []*node.Node
 	behind atomic.Int64
 	stop   func()
 }
 
-func loadConfig(t testing.TB, n *node) *config.Config {
+func loadConfig(t testing.TB, n *devregion.Node) *config.Config {
 	loaded, err := config.Load(config.Options{File: n.ConfigFile})
 	must.OK(t, err)
 	return &loaded.Config
 }
 
 func startInThePast(t *testing.T, region *devregion.Region, behind time.Duration, backups string) *past {
-	p := &past{t: t, region: region, nodes: make([]*clusternode.Node, len(region.Nodes))}
+	p := &past{t: t, region: region, nodes: make([]*node.Node, len(region.Nodes))}
 	p.behind.Store(int64(behind))
 	p.stop = sync.OnceFunc(func() {
 		must.OK(t, p.onEachNode(func(i int) error {
@@ -54,7 +55,7 @@ func startInThePast(t *testing.T, region *devregion.Region, behind time.Duration
 		}))
 	})
 	t.Cleanup(p.stop)
-	var configs []clusternode.Config
+	var configs []node.Config
 	for _, n := range region.Nodes {
 		settings := loadConfig(t, n)
 		c := nodeconfig.From(settings)
@@ -70,11 +71,11 @@ func startInThePast(t *testing.T, region *devregion.Region, behind time.Duration
 		configs = append(configs, c)
 	}
 	must.OK(t, p.onEachNode(func(i int) (err error) {
-		p.nodes[i], err = clusternode.Open(t.Context(), configs[i])
+		p.nodes[i], err = node.Open(t.Context(), configs[i])
 		return err
 	}))
 	for _, n := range p.nodes {
-		eventually(t, "waiting for a node", func() error { return n.Ready(t.Context()) })
+		harness.Retry(t, "waiting for a node", func() error { return n.Ready(t.Context()) })
 	}
 	return p
 }
@@ -91,7 +92,7 @@ func (p *past) onEachNode(f func(i int) error) error {
 
 // createKey creates a key, and returns its id and a ciphertext under it. If days is not 0, it schedules the key for
 // deletion in that many days.
-func (p *past) createKey(days uint32) (crypto.KeyID, ciphertext) {
+func (p *past) createKey(days uint32) (crypto.KeyID, harness.Ciphertext) {
 	n := p.nodes[0]
 	propose := func(c *storepb.Command) { must.OK(p.t, clustertest.ResultError(n.Propose(p.t.Context(), c))) }
 	create, made := newKey(p.t, p.region.ID, n.Wrap)
@@ -107,7 +108,7 @@ func (p *past) createKey(days uint32) (crypto.KeyID, ciphertext) {
 // newKey returns a command that creates a key, and a ciphertext of that key.
 func newKey(
 	t testing.TB, region string, wrap func(crypto.Binding, []byte) ([]byte, error),
-) (*storepb.Command, ciphertext) {
+) (*storepb.Command, harness.Ciphertext) {
 	header := crypto.Header{
 		Algorithm: crypto.AlgorithmXAES256GCM,
 		Region:    region,
@@ -128,8 +129,8 @@ func newKey(
 
 	cipher, err := crypto.NewCipher(header.Algorithm, material)
 	must.OK(t, err)
-	made := ciphertext{plaintext: []byte("a plaintext of " + header.KeyID.String())}
-	made.blob, err = crypto.SealBlob(nil, cipher, header, crypto.Context{}, made.plaintext)
+	made := harness.Ciphertext{Plaintext: []byte("a plaintext of " + header.KeyID.String())}
+	made.Blob, err = crypto.SealBlob(nil, cipher, header, crypto.Context{}, made.Plaintext)
 	must.OK(t, err)
 	return &storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: create}}, made
 }
@@ -139,7 +140,7 @@ func newKey(
 func (p *past) advance(behind time.Duration, what string, condition func(*store.View) (bool, error)) {
 	p.t.Helper()
 	p.behind.Store(int64(behind))
-	eventually(p.t, "waiting until "+what, func() error {
+	harness.Retry(p.t, "waiting until "+what, func() error {
 		return p.nodes[0].Read(p.t.Context(), func(v *store.View) error {
 			met, err := condition(v)
 			if err == nil && !met {

@@ -15,6 +15,7 @@ import (
 
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/store/storetest/must"
 )
@@ -84,7 +85,7 @@ func wantHolders(t testing.TB, what string, holders []protocol.KeyHolder, want .
 
 // joinDuringRemoval runs a join and a removal concurrently. It kills and restarts a node with the given role twice:
 // during the two operations, and after them. It does not start the node that has joined.
-func (r *region) joinDuringRemoval(role, token string, leaver *node) (joiner *node) {
+func (r *region) joinDuringRemoval(role, token string, leaver *devregion.Node) (joiner *devregion.Node) {
 	r.T.Helper()
 	victim, others := r.pick(role)
 	joiner, flags := r.TakeSpare()
@@ -123,15 +124,15 @@ func (r *region) joinDuringRemoval(role, token string, leaver *node) (joiner *no
 // be waiting for the joining node, which this function starts. In the rotation's last step, every node replaces its
 // node key. The function pauses the leader at that step, until both followers have proposed their new keys for the same
 // version of the keyring. It then kills and restarts a node with the given role.
-func (r *region) raceNodeKeys(role string, joiner *node) {
+func (r *region) raceNodeKeys(role string, joiner *devregion.Node) {
 	r.T.Helper()
-	waitFor := func(step protocol.RotationStep, nodes ...*node) protocol.Keyring {
+	waitFor := func(step protocol.RotationStep, nodes ...*devregion.Node) protocol.Keyring {
 		return r.waitForKeyring("the rotation waits only for the held nodes", func(k protocol.Keyring) bool {
-			isLate := func(n *node) bool {
+			isLate := func(n *devregion.Node) bool {
 				status := nodeReport(k, n).Status
 				return status == nil || status.NodeKeyID != nodeKeyID(k, n)
 			}
-			isDone := func(n *node) bool { return !isWaitingFor(k, step, n) }
+			isDone := func(n *devregion.Node) bool { return !isWaitingFor(k, step, n) }
 			return !slices.ContainsFunc(r.Region.Nodes, isLate) &&
 				!slices.ContainsFunc(nodes, isDone) && len(k.Rotation.WaitingFor) == len(nodes)
 		})
@@ -156,7 +157,7 @@ func (r *region) raceNodeKeys(role string, joiner *node) {
 		r.Providers[n].Repair()
 	}
 	for _, n := range racers {
-		eventually(r.T, "waiting for the proposal of "+n.ID, func() error { return findProposal(n, next) })
+		harness.Retry(r.T, "waiting for the proposal of "+n.ID, func() error { return findProposal(n, next) })
 	}
 	victim := paused
 	if role == follower {
@@ -172,7 +173,7 @@ func (r *region) raceNodeKeys(role string, joiner *node) {
 
 // findProposal returns an error unless the node's audit log shows that it has proposed adding its node key in the given
 // version (generation) of the keyring.
-func findProposal(n *node, generation uint64) error {
+func findProposal(n *devregion.Node, generation uint64) error {
 	record := regexp.MustCompile(fmt.Sprintf(`"Generation":"%d".*add holder node/%s `, generation, n.ID))
 	paths, err := filepath.Glob(filepath.Join(n.DataDir, "audit", "*", "changes-*.jsonl"))
 	for _, path := range paths {

@@ -6,12 +6,10 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
@@ -20,15 +18,11 @@ import (
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
-	"meridian/crypto"
 	"meridian/store/seal"
 	"meridian/store/storetest/must"
 )
 
-type (
-	node   = devregion.Node
-	params = map[string]string
-)
+type params = map[string]string
 
 // region is a region of three nodes that background clients keep calling. Each node can unseal only with its own key
 // file (its node key). If the hosts also shared a root key, a node that had lost its node key could still unseal, and
@@ -57,7 +51,7 @@ func startRegion(t *testing.T, set ...string) *region {
 	r.Join(token)
 	r.Join(token)
 	r.load = startLoad(t, r.Region.Nodes)
-	r.waitForVoters()
+	r.WaitForVoters()
 	return r
 }
 
@@ -69,67 +63,13 @@ func (r *region) on(t *testing.T) *region {
 	return r
 }
 
-// plainClient returns a client for one node. It uses plain HTTP, so it still works after a restore has replaced the CA.
-func plainClient(n *node, accessKeyID, secret string) (*client.Client, error) {
-	return client.New(client.Config{
-		Endpoints:   []string{n.HTTPEndpoint()},
-		AccessKeyID: accessKeyID,
-		Secret:      crypto.Secret(secret),
-		Timeout:     clitest.Timeout,
-	})
-}
-
-func (r *region) at(n *node) *client.Client {
-	c, err := plainClient(n, devregion.AccessKeyID, devregion.AccessKeySecret)
-	must.OK(r.T, err)
-	r.T.Cleanup(c.Close)
-	return c
-}
-
-// eventually repeats a function until it succeeds.
-func eventually(t testing.TB, what string, try func() error) {
-	t.Helper()
-	var err error
-	succeeds := func() bool {
-		err = try()
-		return err == nil
-	}
-	if !clitest.Eventually(succeeds) {
-		t.Fatalf("%s still fails with %v; want success", what, err)
-	}
-}
+func (r *region) at(n *devregion.Node) *client.Client { return harness.RootClient(r.T, n) }
 
 // retry repeats a subcommand until it succeeds, as an operator would.
-func (r *region) retry(on *node, args ...string) {
+func (r *region) retry(on *devregion.Node, args ...string) {
 	r.T.Helper()
-	eventually(r.T, "repeating a command", func() error {
+	harness.Retry(r.T, "repeating a command", func() error {
 		_, err := r.Run(on, args...)
-		return err
-	})
-}
-
-// running returns the members whose servers are running.
-func (r *region) running() []*node {
-	return slices.DeleteFunc(slices.Clone(r.Region.Nodes), func(n *node) bool { return !r.Running[n].Running() })
-}
-
-func (r *region) waitForVoters() {
-	r.T.Helper()
-	c := r.at(r.running()[0])
-	eventually(r.T, "waiting for the members to vote", func() error {
-		var described struct {
-			Nodes struct{ Node []struct{ Role string } }
-		}
-		_, err := c.CallMeridian(r.T.Context(), protocol.ActionDescribeCluster, nil, &described)
-		voters := 0
-		for _, n := range described.Nodes.Node {
-			if n.Role == "leader" || n.Role == "voter" {
-				voters++
-			}
-		}
-		if err == nil && voters < 3 {
-			return fmt.Errorf("the members are %v", described.Nodes.Node)
-		}
 		return err
 	})
 }
@@ -138,7 +78,7 @@ func (r *region) waitForVoters() {
 const leader, follower = "leader", "follower"
 
 // pick returns a node that has the given Raft role (leader or follower), and the region's other nodes.
-func (r *region) pick(role string) (picked *node, others []*node) {
+func (r *region) pick(role string) (picked *devregion.Node, others []*devregion.Node) {
 	picked = r.Leader(r.Region)
 	if role == follower {
 		picked = harness.Others(r.Region, picked)[0]
@@ -148,14 +88,14 @@ func (r *region) pick(role string) (picked *node, others []*node) {
 
 // kill sends SIGKILL to nodes. From then on, the background clients tolerate failed calls to those nodes, but to no
 // others.
-func (r *region) kill(nodes ...*node) {
+func (r *region) kill(nodes ...*devregion.Node) {
 	r.load.exclude(nodes...)
 	r.Kill(nodes...)
 }
 
 // restartKilled starts nodes that were killed. It first repairs each node's provider, the external command that
 // decrypts the node's key file.
-func (r *region) restartKilled(nodes ...*node) {
+func (r *region) restartKilled(nodes ...*devregion.Node) {
 	r.T.Helper()
 	for _, n := range nodes {
 		r.Providers[n].Repair()
@@ -167,7 +107,7 @@ func (r *region) restartKilled(nodes ...*node) {
 
 // holdNextKey makes a node hang during the next keyring rotation: after it has written its new node key to a file, and
 // before it proposes that key through Raft.
-func (r *region) holdNextKey(n *node) {
+func (r *region) holdNextKey(n *devregion.Node) {
 	p := r.Providers[n]
 	p.HoldWhile(p.NodeKey + seal.PendingSuffix)
 }
@@ -175,7 +115,7 @@ func (r *region) holdNextKey(n *node) {
 // waitForKeyring waits until the keyring, as a running node describes it, meets a condition.
 func (r *region) waitForKeyring(what string, condition func(protocol.Keyring) bool) (k protocol.Keyring) {
 	r.T.Helper()
-	return waitForKeyring(r.T, r.at(r.running()[0]), what, condition)
+	return waitForKeyring(r.T, r.at(r.RunningMembers()[0]), what, condition)
 }
 
 // waitForKeyring polls DescribeKeyring until the keyring meets a condition. The timeout restarts whenever the keyring
@@ -213,7 +153,7 @@ func (r *region) keyring() protocol.Keyring {
 func (r *region) startRotation() protocol.Keyring {
 	r.T.Helper()
 	before := r.keyring()
-	r.MustRun(r.running()[0], append([]string{"seal", "rotate", "--no-wait"}, r.connection...)...)
+	r.MustRun(r.RunningMembers()[0], append([]string{"seal", "rotate", "--no-wait"}, r.connection...)...)
 	return before
 }
 
@@ -244,9 +184,9 @@ func holderKeyID(k protocol.Keyring, name string) string {
 	return ""
 }
 
-func nodeKeyID(k protocol.Keyring, n *node) string { return holderKeyID(k, "node/"+n.ID) }
+func nodeKeyID(k protocol.Keyring, n *devregion.Node) string { return holderKeyID(k, "node/"+n.ID) }
 
-func isWaitingFor(k protocol.Keyring, step protocol.RotationStep, n *node) bool {
+func isWaitingFor(k protocol.Keyring, step protocol.RotationStep, n *devregion.Node) bool {
 	return k.Rotation != nil && k.Rotation.Step == step && slices.Contains(k.Rotation.WaitingFor, n.ID)
 }
 
@@ -265,7 +205,7 @@ func removeHolderArgs(name, keptKey string) []string {
 }
 
 // logSince returns a function that reports whether a node has logged a text since the call of logSince.
-func logSince(t testing.TB, n *node) (contains func(text string) bool) {
+func logSince(t testing.TB, n *devregion.Node) (contains func(text string) bool) {
 	f, err := os.Open(n.LogFile)
 	must.OK(t, err)
 	t.Cleanup(func() { f.Close() })
@@ -281,21 +221,7 @@ func logSince(t testing.TB, n *node) (contains func(text string) bool) {
 
 // createKeys creates count KMS keys. A keyring rotation rewraps every key, so with many keys that step lasts long
 // enough for a test to kill a node during it.
-func (r *region) createKeys(count int) {
-	const callers = 32
-	c := r.at(r.Leader(r.Region))
-	errs := make([]error, callers)
-	var wg sync.WaitGroup
-	for i := range callers {
-		wg.Go(func() {
-			for n := i; n < count && errs[i] == nil; n += callers {
-				_, errs[i] = c.CreateKey(r.T.Context(), client.CreateKeyRequest{})
-			}
-		})
-	}
-	wg.Wait()
-	must.OK(r.T, errors.Join(errs...))
-}
+func (r *region) createKeys(count int) { harness.CreateKeys(r.T, r.at(r.Leader(r.Region)), count) }
 
 // restartAll kills all nodes and starts them again. A node keeps retired KEKs and unwrapped keys in memory for a while,
 // so only a restart shows that the keys on disk can still unwrap everything.
@@ -310,7 +236,7 @@ func (r *region) restartAll() {
 func (r *region) finish() {
 	r.T.Helper()
 	r.load.waitForProgress(r.T)
-	r.load.stop()
+	r.load.Stop()
 	r.restartAll()
 	r.load.verify(r.T, r.Region.Nodes)
 }
@@ -333,7 +259,7 @@ func (r *region) checkBackups(key string, paths ...string) {
 	}
 }
 
-func (r *region) status(n *node) protocol.NodeStatus {
+func (r *region) status(n *devregion.Node) protocol.NodeStatus {
 	r.T.Helper()
 	var response struct{ Status protocol.NodeStatus }
 	_, text := r.Get(n, "/status")

@@ -21,6 +21,7 @@ import (
 
 	"meridian/cluster/backup"
 	"meridian/cluster/protocol"
+	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
 	"meridian/store/storetest/must"
@@ -47,7 +48,7 @@ func TestAllHostsLostAfterNewRecoveryKey(t *testing.T) {
 	r.load.waitForProgress(t)
 	// Lose all hosts. Only the backup directory remains. Its revocation list records the removal of the old key.
 	r.kill(r.Region.Nodes...)
-	r.load.stop()
+	r.load.Stop()
 	for _, n := range r.Region.Nodes {
 		must.OK(t, os.RemoveAll(harness.HostDir(n)))
 	}
@@ -79,7 +80,7 @@ func TestAllHostsLostAfterNewRecoveryKey(t *testing.T) {
 // waitForListedRemoval waits until the revocation list in the backup directory records that the named recovery key was
 // removed. The list may be written a few seconds after a backup.
 func (r *region) waitForListedRemoval(holder string) {
-	eventually(r.T, "reading the revocation list", func() error {
+	harness.Retry(r.T, "reading the revocation list", func() error {
 		text, err := os.ReadFile(backup.Dir(r.backups).ListPath(r.Region.ID))
 		if err != nil {
 			return err
@@ -97,7 +98,7 @@ func (r *region) waitForListedRemoval(holder string) {
 // restore is a `backup restore` on an empty host.
 type restore struct {
 	*region
-	host       *node
+	host       *devregion.Node
 	args       []string
 	removedKey string // the path of the former recovery key
 	contents   *load  // the ciphertexts and access keys that the backup must bring back
@@ -161,7 +162,7 @@ func (r restore) emptyHost() {
 }
 
 // startRestored starts a restored node, waits for the keyring rotation that follows a restore, and restarts the node.
-func (r *region) startRestored(n *node) {
+func (r *region) startRestored(n *devregion.Node) {
 	r.T.Helper()
 	r.Region.Nodes = nil
 	r.StartMember(n)

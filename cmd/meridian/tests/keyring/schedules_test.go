@@ -72,7 +72,7 @@ func (r *region) replaceRecoveryKey(name string) (old string) {
 	r.T.Helper()
 	old = r.recoveryKey
 	r.recoveryKey = generateKey(r.T)
-	on := r.running()[0]
+	on := r.RunningMembers()[0]
 	r.MustRun(on, "seal", "add", name, r.recoveryKey, "--holder", old)
 	r.MustRun(on, removeHolderArgs("recovery", r.recoveryKey)...)
 	return old
@@ -154,7 +154,7 @@ func beginReimport(r *region) func(*testing.T) {
 	token, err := prepareImport(r.T.Context(), c)
 	must.OK(r.T, err)
 	must.OK(r.T, token.Import(r.T.Context(), c, material))
-	made, err := encrypt(r.T.Context(), c, token.KeyID)
+	made, err := harness.Encrypt(r.T.Context(), c, token.KeyID)
 	must.OK(r.T, err)
 	harness.Must[struct{}](r.T, c, protocol.ActionDeleteKeyMaterial, params{"KeyId": token.KeyID})
 	return func(t *testing.T) {
@@ -167,7 +167,7 @@ func beginReimport(r *region) func(*testing.T) {
 			t.Fatal("the key accepts different material")
 		}
 		must.OK(t, reimport(material))
-		must.OK(t, made.decrypt(t.Context(), c))
+		must.OK(t, made.Decrypt(t.Context(), c))
 	}
 }
 
@@ -216,7 +216,7 @@ func beginReplication(r *region) func(*testing.T) {
 	there := r.at(peer.Nodes[0])
 	id := harness.CreateKey(r.T, here)
 	harness.MustMeridian[struct{}](r.T, here, protocol.ActionReplicateKey, params{"KeyId": id, "Region": peer.ID})
-	first, err := encrypt(r.T.Context(), here, id)
+	first, err := harness.Encrypt(r.T.Context(), here, id)
 	must.OK(r.T, err)
 	harness.MustMeridian[struct{}](r.T, there, protocol.ActionRotateKeyring, nil)
 	return func(t *testing.T) {
@@ -226,14 +226,14 @@ func beginReplication(r *region) func(*testing.T) {
 		r.Kill(peer.Nodes...)
 		r.Start(peer.Nodes...)
 		r.WaitReady(peer.Nodes...)
-		must.OK(t, first.decrypt(t.Context(), there))
-		eventually(t, "creating a version in both regions", func() error {
+		must.OK(t, first.Decrypt(t.Context(), there))
+		harness.Retry(t, "creating a version in both regions", func() error {
 			_, err := here.Call(t.Context(), protocol.ActionCreateKeyVersion, params{"KeyId": id}, nil)
 			return err
 		})
-		second, err := encrypt(t.Context(), here, id)
+		second, err := harness.Encrypt(t.Context(), here, id)
 		must.OK(t, err)
-		must.OK(t, second.decrypt(t.Context(), there))
+		must.OK(t, second.Decrypt(t.Context(), there))
 	}
 }
 
@@ -259,5 +259,5 @@ func beginRenewal(r *region) func(*testing.T) {
 func beginJoin(r *region) func(*testing.T) {
 	token := r.Token()
 	made := r.encryptWithNewKey()
-	return func(t *testing.T) { must.OK(t, made.decrypt(t.Context(), r.at(r.Join(token)))) }
+	return func(t *testing.T) { must.OK(t, made.Decrypt(t.Context(), r.at(r.Join(token)))) }
 }

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
 	"meridian/store/seal"
 	"meridian/store/storepb"
@@ -163,8 +164,8 @@ func (s *search) openKeyrings(key seal.Provider) (encoded [][]byte) {
 
 // recover acts as an attacker who has the given key, such as a root key or a recovery key. It returns the files from
 // which that attacker can unwrap the key material for the given ciphertext.
-func (s *search) recover(key seal.Provider, c ciphertext) (files []string) {
-	blob, err := crypto.ParseBlob(c.blob)
+func (s *search) recover(key seal.Provider, c harness.Ciphertext) (files []string) {
+	blob, err := crypto.ParseBlob(c.Blob)
 	must.OK(s.t, err)
 	binding := crypto.MaterialBinding(s.region, blob.KeyID, blob.VersionID, blob.Algorithm)
 	for _, encoded := range s.openKeyrings(key) {
@@ -178,7 +179,7 @@ func (s *search) recover(key seal.Provider, c ciphertext) (files []string) {
 			cipher, err := crypto.NewCipher(blob.Algorithm, material)
 			must.OK(s.t, err)
 			plaintext, err := blob.Open(nil, cipher, crypto.Context{})
-			if err != nil || !bytes.Equal(plaintext, c.plaintext) {
+			if err != nil || !bytes.Equal(plaintext, c.Plaintext) {
 				s.t.Fatalf("the material in %v does not decrypt the ciphertext: %v", paths, err)
 			}
 			files = append(files, paths...)

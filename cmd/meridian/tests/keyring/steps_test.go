@@ -10,6 +10,7 @@ import (
 
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
 	"meridian/store/seal"
@@ -104,7 +105,7 @@ func (r *rotation) sendSlowWrite(before string) {
 		r.T.Fatalf("the KEK of the write has not been retired: the oldest is %d", k.OldestKEK)
 	}
 	var result *storepb.Result
-	eventually(r.T, "delivering the write", func() (err error) {
+	harness.Retry(r.T, "delivering the write", func() (err error) {
 		result, err = r.peer(r.victim).Forward(r.T.Context(), voter(r.Leader(r.Region)), create)
 		return err
 	})
@@ -113,7 +114,7 @@ func (r *rotation) sendSlowWrite(before string) {
 	must.OK(r.T, err)
 	switch isCurrent := k.CurrentKEK == r.before.CurrentKEK; {
 	case isCurrent && result.Code == storepb.Code_OK:
-		r.load.ciphertexts.add(made)
+		r.load.ciphertexts.Add(made)
 	case !isCurrent && result.Code == storepb.Code_OLD_KEK && keyStatus.Stage == protocol.KeyUnknown:
 	default:
 		r.T.Fatalf("a write under KEK %d returns %s while KEK %d is current, and its key has the stage %s",
@@ -127,8 +128,8 @@ func (r *rotation) sendSlowWrite(before string) {
 type rotation struct {
 	*region
 	before      protocol.Keyring
-	victim      *node
-	other       *node
+	victim      *devregion.Node
+	other       *devregion.Node
 	leaderLog   func(text string) bool
 	restoreFile func() // puts back the node key file that reachUnrenamedKey has moved aside
 }
@@ -224,7 +225,7 @@ func (r *rotation) finish() {
 	r.waitForRotation(r.before)
 }
 
-func nodeReport(k protocol.Keyring, n *node) protocol.NodeKeyReport {
+func nodeReport(k protocol.Keyring, n *devregion.Node) protocol.NodeKeyReport {
 	if i := slices.IndexFunc(k.Nodes, func(r protocol.NodeKeyReport) bool { return r.NodeID == n.ID }); i >= 0 {
 		return k.Nodes[i]
 	}

@@ -13,6 +13,7 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/regionstatus"
+	"meridian/cmd/meridian/tests/harness"
 )
 
 const (
@@ -38,7 +39,7 @@ func (c call) reachedServer() bool {
 }
 
 func (c call) isQuick503() bool {
-	return errorResponse(c.err).Status == http.StatusServiceUnavailable && c.length() <= promptLimit
+	return harness.ErrorResponse(c.err).Status == http.StatusServiceUnavailable && c.length() <= promptLimit
 }
 
 // outages returns the periods from the first to the last of a node's consecutive Decrypt calls that failed.
@@ -116,7 +117,7 @@ func (l *load) checkHealthResponds() {
 func (l *load) checkStatus(p period, maxTolerance int) {
 	var compared bool
 	wrong := map[string][]string{}
-	for _, r := range l.reports.all() {
+	for _, r := range l.reports.All() {
 		around := period{r.start.Add(-steadyAfter), r.end.Add(promptLimit)}
 		if !p.contains(around.start) || !p.contains(around.end) {
 			continue
@@ -189,7 +190,7 @@ func (l *load) checkDisables(p period) {
 		l.t.Errorf("none of %d DisableKey calls succeeded", len(calls))
 	}
 	unclear := slices.DeleteFunc(calls, func(c call) bool {
-		return succeeded(c) || namesFullDisk.MatchString(errorResponse(c.err).Message)
+		return succeeded(c) || namesFullDisk.MatchString(harness.ErrorResponse(c.err).Message)
 	})
 	wantNone(l, "DisableKey failed for another reason than lack of space", unclear)
 }
@@ -203,13 +204,13 @@ func (l *load) checkNotStale(n *node, disabled key) {
 func (l *load) checkNothingLost() {
 	var lost []string
 	for _, n := range l.nodes {
-		for _, id := range l.created.all() {
+		for _, id := range l.created.All() {
 			if err := n.callOnKey("DescribeKey", id); err != nil {
 				lost = append(lost, fmt.Sprintf("%s, created key %s: %v", n.ID, id, err))
 			}
 		}
-		for _, k := range l.disabled.all() {
-			if err := n.decrypt(k); errorResponse(err).Code != client.CodeRejectedDisabled {
+		for _, k := range l.disabled.All() {
+			if err := n.decrypt(k); harness.ErrorResponse(err).Code != client.CodeRejectedDisabled {
 				lost = append(lost, fmt.Sprintf("%s, disabled key %s: %v", n.ID, k.id, err))
 			}
 		}

@@ -48,15 +48,15 @@ func TestPausedDeviceWithAColdPageCache(t *testing.T) {
 			l := startLoad(r, keys[0])
 			end := f.apply(r, r.nodes)
 			began := time.Now()
-			l.every(time.Second, func() { n.evict(file) })
+			l.Every(time.Second, func() { n.evict(file) })
 			if _, err := n.write(); err == nil {
 				t.Error("a write succeeded on paused devices")
 			}
-			l.every(time.Second, func() { n.readAll(l.ctx, keys) })
+			l.Every(time.Second, func() { n.readAll(l.Ctx, keys) })
 			time.Sleep(recoveryLimit)
 			gap := l.longestGap("Decrypt", since(began))
 			end()
-			l.stop()
+			l.Stop()
 			if gap > gapLimit {
 				t.Errorf("no node decrypted for %v; want at most %v", gap, gapLimit)
 			}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"meridian/cmd/meridian/tests/harness"
 )
 
 // fault describes how to break one node. Its last four fields are guarantees that hold however many nodes are broken.
@@ -113,7 +115,7 @@ var full = fault{
 func smallMTU(mtu int) fault {
 	return fault{
 		name:        fmt.Sprint("mtu-", mtu),
-		inject:      func(r *region, n *node) func() { return limitPaths(n, r.without(n), mtu) },
+		inject:      func(r *region, n *node) func() { return limitPaths(n, harness.Without(r.nodes, n), mtu) },
 		decrypts:    true,
 		writes:      true,
 		storesVotes: true,

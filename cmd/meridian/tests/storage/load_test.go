@@ -3,36 +3,15 @@
 package storage
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"time"
 
-	"meridian/cluster/api/client"
+	"meridian/cmd/meridian/tests/harness"
 	"meridian/store/storetest/must"
 )
-
-// list is a slice for concurrent use.
-type list[T any] struct {
-	mu    sync.Mutex
-	items []T
-}
-
-func (l *list[T]) add(item T) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.items = append(l.items, item)
-}
-
-func (l *list[T]) all() []T {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.Clip(l.items)
-}
 
 type period struct{ start, end time.Time }
 
@@ -62,14 +41,6 @@ func succeeded(c call) bool { return c.err == nil }
 
 func failed(c call) bool { return c.err != nil }
 
-// errorResponse returns the response in an error, or the zero value if there is none.
-func errorResponse(err error) client.Error {
-	if response, ok := errors.AsType[*client.Error](err); ok {
-		return *response
-	}
-	return client.Error{}
-}
-
 // report is one run of "meridian status".
 type report struct {
 	period
@@ -84,66 +55,42 @@ var (
 // load calls every node of a region without retries, and records the results.
 type load struct {
 	*region
-	ctx     context.Context
-	workers sync.WaitGroup
-	stop    func() // stops the load, and waits for the calls in progress
-	log     *os.File
-	began   time.Time
+	*harness.Load
+	log   *os.File
+	began time.Time
 
-	calls    list[call]
-	reports  list[report]
-	created  list[string]
-	disabled list[key]
+	calls    harness.List[call]
+	reports  harness.List[report]
+	created  harness.List[string]
+	disabled harness.List[key]
 }
 
 func startLoad(r *region, k key) *load {
 	log, err := os.Create(filepath.Join(r.logs, "calls.log"))
 	must.OK(r.t, err)
-	ctx, cancel := context.WithCancel(r.t.Context())
-	l := &load{region: r, ctx: ctx, log: log, began: time.Now()}
-	l.stop = sync.OnceFunc(func() {
-		cancel()
-		l.workers.Wait()
-		must.OK(r.t, log.Close())
-	})
-	r.t.Cleanup(l.stop)
+	r.t.Cleanup(func() { must.OK(r.t, log.Close()) })
+	l := &load{region: r, Load: harness.NewLoad(r.t), log: log, began: time.Now()}
 	for _, n := range r.nodes {
-		l.every(250*time.Millisecond, func() {
+		l.Every(250*time.Millisecond, func() {
 			l.record(n, "Decrypt", func() error { return n.decrypt(k) })
 		})
-		l.every(time.Second, func() { l.createKey(n) })
+		l.Every(time.Second, func() { l.createKey(n) })
 		for _, path := range readinessPaths {
-			l.every(500*time.Millisecond, func() { l.probe(n, path) })
+			l.Every(500*time.Millisecond, func() { l.probe(n, path) })
 		}
 		for _, path := range healthPaths {
-			l.every(2*time.Second, func() { l.probe(n, path) })
+			l.Every(2*time.Second, func() { l.probe(n, path) })
 		}
 	}
-	l.every(4*time.Second, l.recordStatus)
+	l.Every(4*time.Second, l.recordStatus)
 	return l
-}
-
-// repeat calls f at most once in each interval, until ctx is done.
-func repeat(ctx context.Context, interval time.Duration, f func()) {
-	ticks := time.Tick(interval)
-	for ctx.Err() == nil {
-		f()
-		select {
-		case <-ticks:
-		case <-ctx.Done():
-		}
-	}
-}
-
-func (l *load) every(interval time.Duration, f func()) {
-	l.workers.Go(func() { repeat(l.ctx, interval, f) })
 }
 
 func (l *load) record(n *node, name string, request func() error) call {
 	start := time.Now()
 	err := request()
 	c := call{since(start), n, name, err}
-	l.calls.add(c)
+	l.calls.Add(c)
 	fmt.Fprintln(l.log, c)
 	return c
 }
@@ -159,7 +106,7 @@ func (l *load) createKey(n *node) {
 	l.record(n, "CreateKey", func() error {
 		id, err := n.write()
 		if err == nil {
-			l.created.add(id)
+			l.created.Add(id)
 		}
 		return err
 	})
@@ -170,14 +117,14 @@ func (l *load) recordStatus() {
 	s, err := l.status()
 	fmt.Fprintf(l.log, "%v, status: %s, error %v\n", since(start), describe(s), err)
 	if err == nil {
-		l.reports.add(report{since(start), s})
+		l.reports.Add(report{since(start), s})
 	}
 }
 
 // disableKeys makes each node disable one key per interval. Once a DisableKey has succeeded, no node may use that key.
 func (l *load) disableKeys(keys <-chan key, interval time.Duration) {
 	for _, n := range l.nodes {
-		l.every(interval, func() {
+		l.Every(interval, func() {
 			k, ok := <-keys
 			if !ok {
 				return
@@ -186,14 +133,14 @@ func (l *load) disableKeys(keys <-chan key, interval time.Duration) {
 			if failed(c) {
 				return
 			}
-			l.disabled.add(k)
+			l.disabled.Add(k)
 			for _, reader := range l.nodes {
-				l.workers.Go(func() { l.checkNotStale(reader, k) })
+				l.Go(func() { l.checkNotStale(reader, k) })
 			}
 		})
 		// Keep trying the latest disabled key, because a node may return to service later with a stale state.
-		l.every(time.Second, func() {
-			if disabled := l.disabled.all(); len(disabled) > 0 {
+		l.Every(time.Second, func() {
+			if disabled := l.disabled.All(); len(disabled) > 0 {
 				l.checkNotStale(n, disabled[len(disabled)-1])
 			}
 		})
@@ -203,7 +150,7 @@ func (l *load) disableKeys(keys <-chan key, interval time.Duration) {
 // find returns the calls with this name that ended within a period on any of the nodes, in the order of their ends.
 func (l *load) find(name string, p period, nodes ...*node) []call {
 	var found []call
-	for _, c := range l.calls.all() {
+	for _, c := range l.calls.All() {
 		if c.name == name && p.contains(c.end) && slices.Contains(nodes, c.node) {
 			found = append(found, c)
 		}

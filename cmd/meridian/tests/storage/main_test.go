@@ -82,12 +82,5 @@ func run(t *testing.T, command ...string) string {
 
 // eventually repeats a check until it succeeds, and returns its last error after 90 seconds.
 func eventually(check func() error) error {
-	deadline := time.Now().Add(90 * time.Second)
-	for {
-		err := check()
-		if err == nil || time.Now().After(deadline) {
-			return err
-		}
-		time.Sleep(250 * time.Millisecond)
-	}
+	return harness.Poll(90*time.Second, 250*time.Millisecond, check)
 }

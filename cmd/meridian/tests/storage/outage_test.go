@@ -3,12 +3,10 @@
 package storage
 
 import (
-	"context"
 	"errors"
 	"net/http"
 	"net/http/httptrace"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -28,9 +26,7 @@ func TestOutageOfAllNodesCausesFewHandshakes(t *testing.T) {
 	var handshakes, rejected atomic.Int64
 	trace := &httptrace.ClientTrace{TLSHandshakeStart: func() { handshakes.Add(1) }}
 	decrypt := func(c *client.Client) error {
-		ctx := httptrace.WithClientTrace(t.Context(), trace)
-		_, err := c.Call(ctx, "Decrypt", map[string]string{"CiphertextBlob": k.blob}, nil)
-		return err
+		return k.Decrypt(httptrace.WithClientTrace(t.Context(), trace), c)
 	}
 	var fleet []*client.Client
 	for i := range clients {
@@ -40,19 +36,16 @@ func TestOutageOfAllNodesCausesFewHandshakes(t *testing.T) {
 	handshakes.Store(0)
 
 	thaw := frozen.apply(r, r.nodes)
-	ctx, cancel := context.WithTimeout(t.Context(), noticeLimit+outage)
-	defer cancel()
-	var callers sync.WaitGroup
+	callers := harness.NewLoad(t)
 	for _, c := range fleet {
-		callers.Go(func() {
-			repeat(ctx, 250*time.Millisecond, func() {
-				if errorResponse(decrypt(c)).Status == http.StatusServiceUnavailable {
-					rejected.Add(1)
-				}
-			})
+		callers.Every(250*time.Millisecond, func() {
+			if harness.ErrorResponse(decrypt(c)).Status == http.StatusServiceUnavailable {
+				rejected.Add(1)
+			}
 		})
 	}
-	callers.Wait()
+	time.Sleep(noticeLimit + outage)
+	callers.Stop()
 	thaw()
 	got := handshakes.Load()
 	t.Logf("summary: outage of all nodes: %d clients, %d calls with 503, %d handshakes", clients, rejected.Load(), got)

@@ -107,6 +107,7 @@ func TestBalancerLeavesFrozenRegion(t *testing.T) {
 
 	// This client trusts only the first region's CA, so Encrypt succeeds only if HAProxy sends it to that region.
 	sdk := newSDK(balancer, settings, first.ca)
+	const plaintext = "hello"
 	encrypted, err := sdk.Encrypt(t.Context(), &kms.EncryptInput{KeyId: &k.id, Plaintext: []byte(plaintext)})
 	must.OK(t, err)
 	sdk = newSDK(balancer, settings, slices.Concat(first.ca, second.ca))
@@ -125,15 +126,15 @@ func TestBalancerLeavesFrozenRegion(t *testing.T) {
 	began := time.Now()
 	// Start a new call every second, even if earlier ones are still retrying. The result then does not depend on the
 	// SDK's random backoff.
-	l.every(time.Second, func() {
-		l.workers.Go(func() {
-			l.record(first.nodes[0], "SDK", func() error { return decrypt(l.ctx) })
+	l.Every(time.Second, func() {
+		l.Go(func() {
+			l.record(first.nodes[0], "SDK", func() error { return decrypt(l.Ctx) })
 		})
 	})
 	time.Sleep(recoveryLimit)
 	gap := l.longestGap("SDK", since(began))
 	thaw()
-	l.stop()
+	l.Stop()
 	t.Logf("summary: frozen region behind HAProxy: Decrypt gap %v", gap)
 	if gap > limit {
 		t.Errorf("the SDK did not decrypt for %v; want at most %v", gap, limit)

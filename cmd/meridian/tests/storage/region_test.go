@@ -8,12 +8,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -43,9 +40,9 @@ type node struct {
 
 	kill   func()        // sends SIGKILL and prevents restarts, but does not wait
 	exited chan struct{} // closed once the node has exited and will not be restarted
-	starts list[time.Time]
-	stops  list[time.Time] // when the process was killed or exited by itself
-	exits  list[time.Time]
+	starts harness.List[time.Time]
+	stops  harness.List[time.Time] // when the process was killed or exited by itself
+	exits  harness.List[time.Time]
 }
 
 // start runs the server in the background, and restarts it as systemd would. If the node's previous process was killed,
@@ -54,7 +51,7 @@ type node struct {
 func (n *node) start() {
 	ctx, cancel := context.WithCancel(n.t.Context())
 	n.kill = func() {
-		n.stops.add(time.Now())
+		n.stops.Add(time.Now())
 		cancel()
 	}
 	log, err := os.OpenFile(n.LogFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -73,14 +70,14 @@ func (n *node) start() {
 			c := exec.CommandContext(ctx, line[0], line[1:]...)
 			c.Stdout = log
 			c.Stderr = log
-			n.starts.add(time.Now())
+			n.starts.Add(time.Now())
 			err := n.syscalls.run(c)
 			fmt.Fprintln(log, "the process has ended:", err)
 			if ctx.Err() != nil {
 				return
 			}
-			n.stops.add(time.Now())
-			n.exits.add(time.Now())
+			n.stops.Add(time.Now())
+			n.exits.Add(time.Now())
 			if err == nil || c.ProcessState.ExitCode() == exitConfig {
 				return
 			}
@@ -91,8 +88,8 @@ func (n *node) start() {
 
 // ranThroughout reports whether one process ran from a second before a period until a second after it.
 func (n *node) ranThroughout(p period) bool {
-	stops := n.stops.all()
-	for i, start := range n.starts.all() {
+	stops := n.stops.All()
+	for i, start := range n.starts.All() {
 		if p.start.Sub(start) > time.Second && (i >= len(stops) || stops[i].Sub(p.end) > time.Second) {
 			return true
 		}
@@ -106,37 +103,27 @@ func (n *node) meridian(args ...string) (string, error) {
 }
 
 // get requests a path of the ops listener. Any status but 200 is a *client.Error.
-func (n *node) get(path string) (string, error) {
-	resp, err := (&http.Client{Timeout: noticeLimit}).Get(n.OpsURL() + path)
-	if err != nil {
-		return "", err
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	if resp.StatusCode != http.StatusOK {
-		return "", &client.Error{Code: client.CodeHTTP, Status: resp.StatusCode, Message: strings.TrimSpace(string(body))}
-	}
-	return string(body), err
-}
+func (n *node) get(path string) (string, error) { return harness.GetOps(n.Node, path, noticeLimit) }
 
 // key is a key's id with one of its ciphertexts.
-type key struct{ id, blob string }
-
-const plaintext = "aGVsbG8="
+type key struct {
+	id string
+	harness.Ciphertext
+}
 
 func (n *node) newKey() key {
 	id := harness.CreateKey(n.t, n.client)
-	params := map[string]string{"KeyId": id, "Plaintext": plaintext}
-	return key{id, harness.Must[harness.CryptResponse](n.t, n.client, "Encrypt", params).CiphertextBlob}
+	made, err := harness.Encrypt(n.t.Context(), n.client, id)
+	must.OK(n.t, err)
+	return key{id, made}
 }
 
 func (n *node) decrypt(k key) error {
 	ctx, cancel := context.WithTimeout(n.t.Context(), noticeLimit)
 	defer cancel()
-	var out harness.CryptResponse
-	_, err := n.client.Call(ctx, "Decrypt", map[string]string{"CiphertextBlob": k.blob}, &out)
-	if err == nil && out.Plaintext != plaintext {
-		n.t.Errorf("%s decrypted %q, want %q", n.ID, out.Plaintext, plaintext)
+	err := k.Decrypt(ctx, n.client)
+	if errors.Is(err, harness.ErrWrongPlaintext) {
+		n.t.Errorf("Decrypt on %s: %v", n.ID, err)
 	}
 	return err
 }
@@ -303,8 +290,4 @@ func (r *region) node(id string) *node {
 		}
 	}
 	return nil
-}
-
-func (r *region) without(n *node) []*node {
-	return slices.DeleteFunc(slices.Clone(r.nodes), func(other *node) bool { return other == n })
 }

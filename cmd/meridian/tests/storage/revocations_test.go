@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"meridian/cmd/meridian/tests/harness"
 	"meridian/store/storetest/must"
 )
 
@@ -74,7 +75,7 @@ func TestRevocationsUntilTheSpaceIsUsedUp(t *testing.T) {
 			endFault()
 			must.OK(t, eventually(func() error { return first.callOnKey("DisableKey", kept.id) }))
 			for _, n := range r.nodes {
-				if exits := n.exits.all(); len(exits) > 0 {
+				if exits := n.exits.All(); len(exits) > 0 {
 					t.Errorf("%s exited at %v", n.ID, exits)
 				}
 			}
@@ -95,10 +96,10 @@ func (r *region) disableUntilRejected(k key) int64 {
 			}
 			// A call gets HTTP 500 if the disk space reserved for revocations runs out between the call's two audit records.
 			// Repeat the call to get the expected rejection.
-			if errorResponse(err).Status == http.StatusInternalServerError {
+			if harness.ErrorResponse(err).Status == http.StatusInternalServerError {
 				err = n.callOnKey("DisableKey", k.id)
 			}
-			if !strings.Contains(errorResponse(err).Message, "the space for revocations is used up") {
+			if !strings.Contains(harness.ErrorResponse(err).Message, "the space for revocations is used up") {
 				r.t.Errorf("DisableKey on %s returned %v; want a rejection for lack of space", n.ID, err)
 			}
 		})

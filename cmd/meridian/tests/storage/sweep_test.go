@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"meridian/cmd/meridian/tests/harness"
 	"meridian/store/storetest/must"
 )
 
@@ -58,7 +59,7 @@ func runCell(t *testing.T, f fault, target string) {
 	if leader == nil {
 		t.Fatal("no leader before the fault:", describe(status))
 	}
-	targets := map[string][]*node{"leader": {leader}, "followers": r.without(leader), "all": r.nodes}
+	targets := map[string][]*node{"leader": {leader}, "followers": harness.Without(r.nodes, leader), "all": r.nodes}
 	c := cell{load: startLoad(r, k), fault: f, victims: targets[target]}
 
 	// Apply the fault, and let the load run.
@@ -84,7 +85,7 @@ func runCell(t *testing.T, f fault, target string) {
 	ended := time.Now()
 	notHealed := eventually(func() error { return c.checkHealed(k) })
 	healing := since(ended)
-	c.stop()
+	c.Stop()
 
 	t.Logf("%s led; the fault began at %v until %s was killed; healing began at %v", leader.ID, c.before, killed.ID, healing)
 	t.Logf("summary: %s/%s: before the kill: %s; after: %s; healed: %t after %.0fs",
@@ -112,7 +113,7 @@ func (c *cell) summary(p period) string {
 
 func (c *cell) exits(p period) (count int) {
 	for _, n := range c.nodes {
-		for _, exit := range n.exits.all() {
+		for _, exit := range n.exits.All() {
 			if p.contains(exit) {
 				count++
 			}
@@ -162,7 +163,7 @@ func (c *cell) checkAfterKill() {
 // too, because the node may lag behind.
 func (c *cell) checkStarts(n *node, k key) {
 	err := eventually(func() error {
-		if err := n.decrypt(k); errorResponse(err).Status == 0 {
+		if err := n.decrypt(k); harness.ErrorResponse(err).Status == 0 {
 			return err
 		}
 		return nil

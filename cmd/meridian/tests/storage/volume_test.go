@@ -3,7 +3,6 @@
 package storage
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -16,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"meridian/cmd/meridian/tests/harness"
 	"meridian/store/storetest/must"
 )
 
@@ -120,18 +120,14 @@ func (v volume) fill() (end func()) {
 		}
 		return nil
 	}))
-	ctx, cancel := context.WithCancel(v.t.Context())
-	var filling sync.WaitGroup
-	filling.Go(func() {
-		repeat(ctx, 5*time.Millisecond, func() {
-			if !isFull() {
-				take()
-			}
-		})
+	filling := harness.NewLoad(v.t)
+	filling.Every(5*time.Millisecond, func() {
+		if !isFull() {
+			take()
+		}
 	})
 	end = sync.OnceFunc(func() {
-		cancel()
-		filling.Wait()
+		filling.Stop()
 		must.OK(v.t, errors.Join(filler.Close(), os.Remove(filler.Name())))
 	})
 	v.t.Cleanup(end)
