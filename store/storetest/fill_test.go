@@ -13,8 +13,8 @@ import (
 
 	"meridian/crypto"
 	"meridian/store"
-	"meridian/store/storepb"
 	"meridian/store/storetest"
+	"meridian/store/storetest/testcmd"
 )
 
 // newRegion creates a state file with an initialized region.
@@ -24,12 +24,11 @@ func newRegion(t testing.TB, path string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	command := &storepb.Command{
-		Version: 1, Id: []byte("command id 00001"), StampUnixMs: time.Date(2026, 11, 24, 0, 0, 0, 0, time.UTC).UnixMilli(),
-		Body: &storepb.Command_InitRegion{InitRegion: &storepb.InitRegion{
-			ClusterId: []byte("cluster id 00001"), DataEpoch: []byte("data epoch 00001"), Region: "eu-test-1", FeatureLevel: 1,
-		}},
-	}
+	command := testcmd.InitRegion(1)
+	command.GetInitRegion().Region = "eu-test-1"
+	command.Version = 1
+	command.Id = []byte("command id 00001")
+	command.StampUnixMs = time.Date(2026, 11, 24, 0, 0, 0, 0, time.UTC).UnixMilli()
 	data, err := proto.Marshal(command)
 	if err != nil {
 		t.Fatal(err)

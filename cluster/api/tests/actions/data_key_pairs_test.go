@@ -15,6 +15,7 @@ import (
 	"meridian/cluster/api/tests/apitest"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
+	"meridian/store/storetest/must"
 )
 
 func TestDataKeyPairDecryptsToItsPrivateKey(t *testing.T) {
@@ -85,12 +86,12 @@ func TestDeriveSharedSecretAgreesWithThePeersECDH(t *testing.T) {
 			"KeyUsage": "KEY_AGREEMENT"}).Text("KeyMetadata.KeyId")
 		described := h.OkAWS(t, "GetPublicKey", apitest.Fields{"KeyId": key})
 		apitest.Says(t, described, `"KeyAgreementAlgorithms":["ECDH"]`)
-		ours := must(must(x509.ParsePKIXPublicKey(apitest.Unb64(t, described.Text("PublicKey")))).(*ecdsa.PublicKey).ECDH())
-		peer := must(must(ecdsa.GenerateKey(curve, rand.Reader)).ECDH())
-		der := must(x509.MarshalPKIXPublicKey(peer.Public()))
+		ours := must.Get(must.Get(x509.ParsePKIXPublicKey(apitest.Unb64(t, described.Text("PublicKey")))).(*ecdsa.PublicKey).ECDH())
+		peer := must.Get(must.Get(ecdsa.GenerateKey(curve, rand.Reader)).ECDH())
+		der := must.Get(x509.MarshalPKIXPublicKey(peer.Public()))
 		request := apitest.Fields{"KeyId": key, "KeyAgreementAlgorithm": "ECDH", "PublicKey": apitest.B64(string(der))}
 		apitest.Says(t, h.OkAWS(t, "DeriveSharedSecret", request),
-			`"SharedSecret":"`+apitest.B64(string(must(peer.ECDH(ours))))+`"`)
+			`"SharedSecret":"`+apitest.B64(string(must.Get(peer.ECDH(ours))))+`"`)
 
 		// A signing key is rejected. So is a public key that is invalid, or on another curve.
 		signingKey := h.OkAWS(t, "CreateKey", apitest.Fields{"KeySpec": spec,
@@ -112,7 +113,7 @@ func TestAWSHashesTheDigestOfEd25519phAgain(t *testing.T) {
 	h := apitest.NewHarness(t, api.Limits{})
 	key := h.NewKeyOf(t, "ECC_NIST_EDWARDS25519", "")
 	der := apitest.Unb64(t, h.OkAWS(t, "GetPublicKey", apitest.Fields{"KeyId": key}).Text("PublicKey"))
-	public := must(x509.ParsePKIXPublicKey(der)).(ed25519.PublicKey)
+	public := must.Get(x509.ParsePKIXPublicKey(der)).(ed25519.PublicKey)
 	once := sha512.Sum512([]byte("message"))
 	twice := sha512.Sum512(once[:])
 	request := apitest.Fields{"KeyId": key, "SigningAlgorithm": crypto.Ed25519ph, "MessageType": "DIGEST",
@@ -163,12 +164,4 @@ func TestDryRunOfTheAWSAPIFailsLikeTheRealCall(t *testing.T) {
 		tt.request[tt.damaged] = apitest.B64(string(value))
 		h.FailsAWS(t, tt.errorType, tt.operation, tt.request)
 	}
-}
-
-// must returns the result of a call that fails only if the test is wrong.
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
 }

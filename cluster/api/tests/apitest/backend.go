@@ -20,6 +20,7 @@ import (
 	"meridian/store"
 	"meridian/store/storepb"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/testcmd"
 )
 
 const (
@@ -97,16 +98,13 @@ func NewRegionOf(tb testing.TB, now func() time.Time, level uint32, id, account 
 		}
 	})
 	r := &Region{ID: id, Account: account, Store: s, Path: path, Keyring: keyring, Now: now}
-	initialize := &storepb.InitRegion{
-		ClusterId:    RandomID(),
-		DataEpoch:    RandomID(),
-		Region:       id,
-		Account:      account,
-		FeatureLevel: level,
-		Keyrings:     []*storepb.WrappedKeyring{{Provider: "test", KeyId: "root", Ciphertext: []byte("wrapped keyring")}},
-		Canary:       []byte("canary"),
-	}
-	result, err := r.Propose(tb.Context(), &storepb.Command{Body: &storepb.Command_InitRegion{InitRegion: initialize}})
+	command := testcmd.InitRegion(level)
+	initial := command.GetInitRegion()
+	initial.ClusterId = RandomID()
+	initial.DataEpoch = RandomID()
+	initial.Region = id
+	initial.Account = account
+	result, err := r.Propose(tb.Context(), command)
 	if err != nil || result.Code != storepb.Code_OK {
 		tb.Fatalf("initializing the region returned %v, %v; want OK", result, err)
 	}
