@@ -4,7 +4,6 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"fmt"
-	"reflect"
 )
 
 const (
@@ -37,7 +36,7 @@ type BatchCipher struct {
 	usedPrefixes           [noncePrefixes / 8]byte
 }
 
-// NewBatchCipher returns a BatchCipher with the key of c. The caller must call Wipe when the request ends.
+// NewBatchCipher returns a BatchCipher with the key of c.
 func NewBatchCipher(c Cipher) *BatchCipher { return &BatchCipher{x: c.base()} }
 
 // Format implements [fmt.Formatter] and redacts the keys.
@@ -57,7 +56,6 @@ func (b *BatchCipher) Seal(dst, plaintext, aad []byte) []byte {
 
 func (b *BatchCipher) seal(w *workspace, dst, plaintext, aad []byte) []byte {
 	if b.encryption.gcm == nil || b.encrypted == maxMessagesPerSubkey {
-		b.encryption.wipe()
 		rand.Read(w.half[:])
 		b.encryption = b.x.deriveSubkey(w)
 		b.encrypted = 0
@@ -96,34 +94,7 @@ func (b *BatchCipher) open(w *workspace, dst, sealed, aad []byte) ([]byte, error
 	}
 	copy(w.half[:], sealed)
 	if b.decryption.gcm == nil || b.decryption.half != w.half {
-		b.decryption.wipe()
 		b.decryption = b.x.deriveSubkey(w)
 	}
 	return b.decryption.open(dst, sealed, aad)
-}
-
-// Wipe zeroes the subkeys. If the cipher is used again, it derives new ones.
-func (b *BatchCipher) Wipe() {
-	b.encryption.wipe()
-	b.decryption.wipe()
-}
-
-// wipe zeroes the key schedule and GCM's tables, and empties k.
-func (k *subkey) wipe() {
-	if k.gcm != nil {
-		zeroState(reflect.ValueOf(k.block))
-		zeroState(reflect.ValueOf(k.gcm))
-		*k = subkey{}
-	}
-}
-
-// zeroState zeroes the struct behind a cipher.Block or cipher.AEAD, which have no method for that. v is a pointer
-// to the struct, or a wrapper that embeds the pointer. A test checks that this still finds every copy of the key.
-func zeroState(v reflect.Value) {
-	if v.Kind() == reflect.Struct && v.NumField() == 1 {
-		v = v.Field(0)
-	}
-	if v.Kind() == reflect.Pointer && v.Elem().CanSet() {
-		v.Elem().SetZero()
-	}
 }

@@ -4,11 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"testing"
-
-	"meridian/cluster/node/clustertest/leftover"
 )
 
 // forEachCipher runs test with a new key of each symmetric algorithm.
@@ -94,65 +91,6 @@ func TestBatchCipherNeverEncryptsWithASubkeyThatACallerChose(t *testing.T) {
 			if bytes.HasPrefix(b.Seal(nil, nil, nil), chosen[:halfNonce]) {
 				t.Fatal("the cipher encrypted with the subkey of a message that it had decrypted")
 			}
-		}
-	})
-}
-
-// After Wipe, a heap dump contains none of the subkeys that the cipher used. The run without Wipe is the control: there
-// the search must find one.
-func TestBatchCipherLeavesNoSubkeyInMemory(t *testing.T) {
-	x := mustXAES(t, NewMaterial(AlgorithmXAES256GCM))
-	// subkeyOf derives a message's subkey. It returns the key as is and with each 4-byte word reversed, because an AES
-	// key schedule may store it either way.
-	subkeyOf := func(sealed []byte) []leftover.Secret {
-		key := make([]byte, KeyBytes)
-		x.deriveBlock(key[:16], 1, (*[halfNonce]byte)(sealed))
-		x.deriveBlock(key[16:], 2, (*[halfNonce]byte)(sealed))
-		swapped := slices.Clone(key)
-		for word := range slices.Chunk(swapped, 4) {
-			slices.Reverse(word)
-		}
-		return []leftover.Secret{leftover.Hide(key), leftover.Hide(swapped)}
-	}
-	for _, wipe := range []bool{false, true} {
-		var forms []leftover.Secret
-		heap := leftover.HeapAfter(t, func() {
-			b := NewBatchCipher(x)
-			for range 2 { // the second decryption replaces the subkey of the first
-				sealed := b.Seal(nil, nil, nil)
-				if _, err := b.Open(nil, sealed, nil); err != nil {
-					t.Fatal(err)
-				}
-				forms = append(forms, subkeyOf(sealed)...)
-				b.encrypted = maxMessagesPerSubkey // makes the next Seal use a new subkey
-			}
-			if wipe {
-				b.Wipe()
-			}
-		})
-		if found := slices.ContainsFunc(forms, func(s leftover.Secret) bool { return s.In(heap) }); found == wipe {
-			t.Errorf("wiped: %t; a subkey is in memory: %t", wipe, found)
-		}
-	}
-}
-
-// Wipe zeroes the subkey's block cipher and its GCM state, and the BatchCipher can still encrypt afterwards.
-func TestWipeZeroesTheBlockCipherAndGCMOfASubkey(t *testing.T) {
-	forEachCipher(t, func(t *testing.T, x Cipher) {
-		b := NewBatchCipher(x)
-		b.Seal(nil, nil, nil)
-		used := b.encryption
-		b.Wipe()
-		for _, state := range []reflect.Value{reflect.ValueOf(used.block), reflect.ValueOf(used.gcm)} {
-			if state.Kind() == reflect.Struct { // a wrapper around the pointer to the state
-				state = state.Field(0)
-			}
-			if !state.Elem().IsZero() {
-				t.Errorf("the %v is not zero", state.Type())
-			}
-		}
-		if _, err := x.Open(nil, b.Seal(nil, nil, nil), nil); err != nil {
-			t.Errorf("a message that was encrypted after Wipe: %v", err)
 		}
 	})
 }

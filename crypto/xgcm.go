@@ -124,9 +124,8 @@ func (x *XGCM) base() *XGCM { return x }
 
 // A subkey encrypts and decrypts the messages whose nonces begin with half.
 type subkey struct {
-	half  [halfNonce]byte
-	block cipher.Block
-	gcm   cipher.AEAD
+	half [halfNonce]byte
+	gcm  cipher.AEAD
 }
 
 // deriveSubkey derives a subkey with CMAC in counter mode (SP 800-108r1 section 4.1), with a 16-bit counter, the label
@@ -135,11 +134,11 @@ func (x *XGCM) deriveSubkey(w *workspace) subkey {
 	x.deriveBlock(w.subkey[:aes.BlockSize], 1, &w.half)
 	if x.algorithm == AlgorithmXSM4GCM {
 		block := must(sm4.NewCipher(w.subkey[:sm4.BlockSize]))
-		return subkey{w.half, block, must(cipher.NewGCM(block))}
+		return subkey{w.half, must(cipher.NewGCM(block))}
 	}
 	x.deriveBlock(w.subkey[aes.BlockSize:], 2, &w.half)
 	block := must(aes.NewCipher(w.subkey[:]))
-	return subkey{w.half, block, must(cipher.NewGCMWithRandomNonce(block))}
+	return subkey{w.half, must(cipher.NewGCMWithRandomNonce(block))}
 }
 
 // seal encrypts plaintext with a random second half of the nonce, and appends the whole nonce, the ciphertext and the

@@ -54,13 +54,6 @@ type batchVersion struct {
 	cipher *crypto.BatchCipher
 }
 
-// wipe zeroes the subkeys that the items have shared.
-func (b *batchCache) wipe() {
-	for _, entry := range b.versions {
-		entry.value.cipher.Wipe()
-	}
-}
-
 // findKeyInBatch is resolveAndFindKey for an item. A reference resolves to the same key for all items.
 func (c *Call) findKeyInBatch(v *store.View, param string, permission protocol.Permission) (*store.Key, error) {
 	text := c.Params.Value(param)
