@@ -34,19 +34,6 @@ const (
 var errNonceFile = errors.New(
 	"the nonce file is corrupt, has a different version, or was not written by the previous process")
 
-// replaceDurably atomically replaces the file at path with the output of write, and syncs the file and its directory.
-func replaceDurably(path string, write func(*os.File) error) error {
-	tempPath := path + ".new"
-	file, err := os.OpenFile(tempPath, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(write(file), file.Sync(), file.Close()); err != nil {
-		return errors.Join(err, os.Remove(tempPath))
-	}
-	return errors.Join(os.Rename(tempPath, path), durable.SyncDir(filepath.Dir(path)))
-}
-
 // encode writes the unexpired nonces in the format of the nonce file, for the next process only. g.mu must be held.
 func (g *Nonces) encode(w io.Writer, now time.Time) error {
 	sum := sha256.New()
@@ -107,14 +94,15 @@ func decodeSlot(b []byte) nonceSlot {
 	return newNonceSlot(binary.LittleEndian.Uint64(b), int64(binary.LittleEndian.Uint32(b[8:])))
 }
 
-// removeDurably removes one or more files of one directory, and any temporary files that replaceDurably left for them.
+// removeDurably removes one or more files of one directory, and any temporary files of their interrupted writes.
 // A missing file is not an error. It syncs the directory so that the files do not reappear after a power loss.
 func removeDurably(paths ...string) error {
 	for _, path := range paths {
-		for _, name := range []string{path, path + ".new"} {
-			if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return err
-			}
+		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if err := durable.RemoveTempFilesOf(path); err != nil {
+			return err
 		}
 	}
 	return durable.SyncDir(filepath.Dir(paths[0]))

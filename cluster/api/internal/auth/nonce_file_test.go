@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/renameio/v2"
+
 	"meridian/store/durable/durabletest"
 	"meridian/store/storetest/memdir"
 )
@@ -114,9 +116,11 @@ func withSum(content []byte) []byte {
 // cannot be removed, OpenNonces must fail, because a later process could load its outdated nonces.
 func TestOpenNoncesRemovesOldFilesOrFails(t *testing.T) {
 	settings := testNonceConfig(filepath.Join(t.TempDir(), "nonces"), nonceStart)
-	if err := os.WriteFile(settings.Path+".new", []byte("half"), 0o600); err != nil {
+	interrupted, err := renameio.NewPendingFile(settings.Path, renameio.WithTempDir(filepath.Dir(settings.Path)))
+	if err != nil {
 		t.Fatal(err)
 	}
+	defer interrupted.Close()
 	g := mustOpenNonces(t, settings)
 	if left, err := os.ReadDir(filepath.Dir(settings.Path)); err != nil || len(left) != 0 {
 		t.Errorf("the directory has the files %v, and the error is %v; want it empty", left, err)
@@ -202,7 +206,7 @@ func FuzzNonceFile(f *testing.F) {
 func leaveNonceFiles(t *testing.T) (_ NonceConfig, dir string) {
 	t.Helper()
 	dir = memdir.New(t)
-	for _, name := range []string{"current", "current.new", "nonces", "nonces.new"} {
+	for _, name := range []string{"current", "nonces"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte("outdated"), 0o600); err != nil {
 			t.Fatal(err)
 		}

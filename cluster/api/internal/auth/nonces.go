@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/internal/wire"
+	"meridian/store/durable"
 )
 
 // Nonces is a node's replay cache. It remembers the nonces that each access key has used until their requests'
@@ -229,7 +231,7 @@ func (g *Nonces) Close(now time.Time) {
 	if g.Path == "" {
 		return
 	}
-	err := replaceDurably(g.Path, func(file *os.File) error { return g.encode(file, now) })
+	err := durable.StreamSecret(g.Path, func(w io.Writer) error { return g.encode(w, now) })
 	if err != nil {
 		g.Logger.Warn("cannot save nonces: after the next start, read and crypto requests dated before that start will be rejected",
 			slog.String("event", "api.nonces_unsaved"), slog.String("error", err.Error()))
