@@ -186,9 +186,7 @@ func (s *pairSync) takeProperties(c *storepb.PairChange, share *storepb.KeyShare
 			Revocations: pair.Merge(k.Pairing.GetRevocations(), c.Revocations),
 			Unusable:    c.Unusable,
 		}
-		k.Description = share.Initial.Description
-		k.DeletionProtection = share.Initial.DeletionProtection
-		k.DeletionProtectionDescription = share.Initial.DeletionProtectionDescription
+		replica.SetProperties(k, share.Initial)
 		s.takeKeyPolicy(id, k, c.Key.Policy)
 		s.takeTags(id, k, share.Initial.Tags)
 		replica.ForgetLostOrder(k, share.Order)

@@ -52,18 +52,7 @@ func (v *View) keyShare(id crypto.KeyID, k *storepb.KeyRecord) (*storepb.KeyShar
 		RotationIntervalMs: k.RotationIntervalMs,
 		LastRotationMs:     k.LastRotationMs,
 		Aliases:            aliases,
-		Initial: &storepb.InitialProperties{
-			Usage:                         k.Usage,
-			ProtectionLevel:               k.ProtectionLevel,
-			Description:                   k.Description,
-			CreatedMs:                     k.CreatedMs,
-			DeletionProtection:            k.DeletionProtection,
-			DeletionProtectionDescription: k.DeletionProtectionDescription,
-			MaterialExpiresMs:             k.MaterialExpiresMs,
-			// A key policy names users of this region, so the replica would be less protected than the key.
-			Disabled: k.Policy || cmp.Or(r.GetStateBeforeOrder(), k.State) != storepb.KeyState_ENABLED ||
-				replica.IsBlockedByPair(k) && !replica.IsBlocked(r),
-		},
+		Initial:            replica.Properties(k),
 	}
 	for _, version := range versions {
 		s.Versions = append(s.Versions, &storepb.SharedVersion{

@@ -157,36 +157,6 @@ func (p *Plan) create(local *Local, m Message, env Env) {
 	applyOrder(p.Key, m.Order, env)
 }
 
-// newRecord returns the record of a new replica, without versions and shared properties.
-func newRecord(m Message, awaited *storepb.AwaitedKey, env Env) *storepb.KeyRecord {
-	initial := m.Initial
-	k := &storepb.KeyRecord{
-		State:                         storepb.KeyState_ENABLED,
-		Spec:                          m.Spec,
-		Origin:                        m.Origin,
-		Usage:                         initial.Usage,
-		ProtectionLevel:               initial.ProtectionLevel,
-		Description:                   initial.Description,
-		CreatedMs:                     initial.CreatedMs,
-		DeletionProtection:            initial.DeletionProtection,
-		DeletionProtectionDescription: initial.DeletionProtectionDescription,
-		Tags:                          uint32(len(initial.Tags)),
-		PrimaryVersion:                m.PrimaryVersion,
-		Replication:                   &storepb.Replication{PrimaryRegion: m.From},
-	}
-	if m.Origin == OriginExternal && len(m.Versions) > 0 {
-		k.ImportVersion = m.PrimaryVersion
-		k.ImportCreatedMs = m.Versions[0].CreatedMs
-		k.MaterialExpiresMs = initial.MaterialExpiresMs
-	}
-	if initial.Disabled || awaited != nil {
-		k.State = storepb.KeyState_DISABLED
-		k.StateChangedMs = env.Now
-		k.StateChangedBy = env.Principal
-	}
-	return k
-}
-
 // update plans the changes to an existing replica. A global change is applied even if the region has no room for the
 // rest.
 func (p *Plan) update(local *Local, m Message, env Env) {
