@@ -2,10 +2,11 @@ package blobtext
 
 import (
 	"bytes"
-	"encoding/binary"
 	"unicode"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	textencoding "golang.org/x/text/encoding"
+	textunicode "golang.org/x/text/encoding/unicode"
 )
 
 // byteOrderMark is the byte order mark (BOM) at the start of a file.
@@ -49,49 +50,34 @@ func isText(data []byte) bool {
 	return utf8.Valid(data) && !bytes.ContainsFunc(data, isUnprintable)
 }
 
-// order returns the byte order of a UTF-16 mark, or nil for UTF-8.
-func (m byteOrderMark) order() binary.ByteOrder {
+// utf16 returns the encoding of a UTF-16 mark, or nil for UTF-8.
+func (m byteOrderMark) utf16() textencoding.Encoding {
 	switch m {
 	case bomUTF16LE:
-		return binary.LittleEndian
+		return textunicode.UTF16(textunicode.LittleEndian, textunicode.IgnoreBOM)
 	case bomUTF16BE:
-		return binary.BigEndian
+		return textunicode.UTF16(textunicode.BigEndian, textunicode.IgnoreBOM)
 	}
 	return nil
 }
 
 // decode converts the content after the mark to UTF-8. An odd length or a surrogate cannot occur in an encoded
-// ciphertext, and is converted to a NUL so that isText rejects the result.
+// ciphertext, so the result is then a NUL, which isText rejects.
 func (m byteOrderMark) decode(content []byte) []byte {
-	order := m.order()
-	if order == nil {
+	if m.utf16() == nil {
 		return content
 	}
-	if len(content)%2 != 0 {
+	text, err := m.utf16().NewDecoder().Bytes(content)
+	if err != nil || bytes.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneError }) {
 		return []byte{0}
-	}
-	var text []byte
-	for i := 0; i < len(content); i += 2 {
-		r := rune(order.Uint16(content[i:]))
-		if utf16.IsSurrogate(r) {
-			r = 0
-		}
-		text = utf8.AppendRune(text, r)
 	}
 	return text
 }
 
 // append appends the mark, followed by the ASCII text in the mark's encoding.
 func (m byteOrderMark) append(dst, text []byte) []byte {
-	dst = append(dst, m...)
-	order := m.order()
-	if order == nil {
-		return append(dst, text...)
+	if m.utf16() != nil {
+		text, _ = m.utf16().NewEncoder().Bytes(text) // UTF-16 can encode any text
 	}
-	for _, unit := range utf16.Encode([]rune(string(text))) {
-		var pair [2]byte
-		order.PutUint16(pair[:], unit)
-		dst = append(dst, pair[:]...)
-	}
-	return dst
+	return append(append(dst, m...), text...)
 }

@@ -3,17 +3,17 @@
 // Such files reach us through Notepad, PowerShell, wikis and password managers. The package accepts UTF-8 and UTF-16
 // with or without a byte order mark and any line end, and returns UTF-8 with LF. It names an encoding that it does not
 // accept. The text may be secret, so the package wipes every copy that it makes and does not return.
+//
+// [NewReader] accepts the same encodings in large inputs, such as rows and armored files.
 package textfile
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"unicode"
-	"unicode/utf16"
 	"unicode/utf8"
 
 	"meridian/store/bounded"
@@ -114,16 +114,9 @@ const utf8BOM = "\xef\xbb\xbf"
 // data is valid UTF-8. It removes byte order marks at the start of every line, because concatenated files have them
 // there.
 func decode(data []byte) ([]byte, error) {
-	var text []byte
-	switch order := utf16Order(data); {
-	case bytes.HasPrefix(data, []byte("\xff\xfe\x00\x00")), bytes.HasPrefix(data, []byte("\x00\x00\xfe\xff")):
-		return nil, errors.New("is UTF-32: save it as UTF-8")
-	case order == nil:
-		text = bytes.Clone(data)
-	case len(data)%2 != 0:
-		return nil, errors.New("is UTF-16 that was truncated or appended to: save it as UTF-8")
-	default:
-		text = fromUTF16(data, order)
+	text, err := toUTF8(data)
+	if err != nil {
+		return nil, err
 	}
 	kept := text[:0]
 	for rest := text; len(rest) > 0; {
@@ -142,34 +135,6 @@ func decode(data []byte) ([]byte, error) {
 	}
 	clear(text[len(kept):])
 	return kept, nil
-}
-
-// utf16Order returns the byte order of UTF-16 data, which it recognizes by a byte order mark or by two ASCII characters
-// at the start. It returns nil for other data.
-func utf16Order(data []byte) binary.ByteOrder {
-	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-		isASCII := func(at int) bool { return order.Uint16(data[at:]) != 0 && order.Uint16(data[at:]) < utf8.RuneSelf }
-		if len(data) >= 2 && order.Uint16(data) == 0xfeff || len(data) >= 4 && isASCII(0) && isASCII(2) {
-			return order
-		}
-	}
-	return nil
-}
-
-// fromUTF16 converts UTF-16 data of even length to UTF-8. An unpaired surrogate becomes U+FFFD.
-func fromUTF16(data []byte, order binary.ByteOrder) []byte {
-	text := make([]byte, 0, len(data)/2*3) // growing would leave copies
-	for i := 0; i < len(data); i += 2 {
-		r := rune(order.Uint16(data[i:]))
-		if utf16.IsSurrogate(r) && i+2 < len(data) {
-			if pair := utf16.DecodeRune(r, rune(order.Uint16(data[i+2:]))); pair != utf8.RuneError {
-				r = pair
-				i += 2
-			}
-		}
-		text = utf8.AppendRune(text, r)
-	}
-	return text
 }
 
 // trimLines trims the whitespace around each line in place, and wipes the bytes that become unused.

@@ -1,6 +1,7 @@
 package textfile
 
 import (
+	"bufio"
 	"bytes"
 	"errors"
 	"io"
@@ -33,6 +34,29 @@ func TestRead(t *testing.T) {
 		indented, err := ReadIndented(strings.NewReader(c.data), name, 100)
 		if err != nil || string(indented) != c.indented {
 			t.Errorf("ReadIndented, %s: got %q, %v; want %q", name, indented, err, c.indented)
+		}
+	}
+}
+
+// A stream is converted like a small file, but keeps its line ends and the byte order mark of UTF-8.
+func TestNewReaderConvertsOnlyUTF16(t *testing.T) {
+	for data, want := range map[string]string{
+		"":                                 "",
+		"a":                                "a",
+		"\t \t a":                          "\t \t a", // two thin spaces in UTF-16
+		"\xef\xbb\xbfa\r\n\xff":            "\xef\xbb\xbfa\r\n\xff",
+		"\xff\xfe":                         "",
+		"\xff\xfea\x00\r\x00\n\x00":        "a\r\n",
+		"\xfe\xff\x5b\xc6\xd8\x3d\xdd\x11": "密🔑",
+		"\x00 \x00 ":                       "  ",
+		"\xa0\x00\x00\x30a\x00":            "\u00a0\u3000a",
+	} {
+		r, err := NewReader(bufio.NewReader(strings.NewReader(data)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := io.ReadAll(r); err != nil || string(got) != want {
+			t.Errorf("%q: got %q, %v; want %q", data, got, err, want)
 		}
 	}
 }
@@ -102,7 +126,7 @@ func TestReadersLeaveNoCopyOfTheText(t *testing.T) {
 	for name, read := range map[string]func(io.Reader, string, int) ([]byte, error){
 		"Read": Read, "ReadIndented": ReadIndented, "ReadSecret": ReadSecret,
 	} {
-		for _, data := range []string{"a\r\n\r\n\r\nxxxx", "a\n    xxxx"} {
+		for _, data := range []string{"a\r\n\r\n\r\nxxxx", "a\n    xxxx", "\xff\xfe\r\x00\n\x00x\x00x\x00"} {
 			var buffers bufferRecorder
 			text, err := read(io.TeeReader(strings.NewReader(data), &buffers), "f", 100)
 			if err != nil {

@@ -11,8 +11,9 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"meridian/store/textfile"
+
 	"filippo.io/age/armor"
-	textunicode "golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 )
 
@@ -26,7 +27,10 @@ var (
 // textfile with white space anywhere. The reader of age accepts only the exact layout that age writes, which editors
 // and shells change. The decoded file is authenticated, so a lenient layout hides no damage.
 func decodeArmor(file *bufio.Reader) (io.Reader, error) {
-	decoded, err := toUTF8(file)
+	decoded, err := textfile.NewReader(file)
+	if errors.Is(err, textfile.ErrUTF32) {
+		return nil, fmt.Errorf("%w: it is UTF-32, so save it as UTF-8", ErrNotAge)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -48,27 +52,6 @@ func decodeArmor(file *bufio.Reader) (io.Reader, error) {
 		}
 		return n, err
 	}), nil
-}
-
-// toUTF8 converts a text that starts with a byte order mark or an ASCII character to UTF-8. It keeps the mark.
-func toUTF8(file *bufio.Reader) (io.Reader, error) {
-	start, err := file.Peek(4)
-	var order textunicode.Endianness
-	switch {
-	case err == io.EOF:
-		return nil, ErrNotAge
-	case err != nil:
-		return nil, err
-	case string(start) == "\xff\xfe\x00\x00", string(start) == "\x00\x00\xfe\xff":
-		return nil, fmt.Errorf("%w: it is UTF-32, so save it as UTF-8", ErrNotAge)
-	case string(start[:2]) == "\xff\xfe", start[1] == 0:
-		order = textunicode.LittleEndian
-	case string(start[:2]) == "\xfe\xff", start[0] == 0:
-		order = textunicode.BigEndian
-	default:
-		return file, nil
-	}
-	return textunicode.UTF16(order, textunicode.IgnoreBOM).NewDecoder().Reader(file), nil
 }
 
 // spaceRemover removes white space and byte order marks from UTF-8. It is several times as fast as runes.Remove.

@@ -49,7 +49,11 @@ var magic = map[Compression][]byte{Gzip: {0x1f, 0x8b}, Zstd: {0x28, 0xb5, 0x2f, 
 // read. Reading returns [ErrInputCorrupt] with the offset, [ErrNoText], or an error of r.
 func Decompress(r io.Reader, name string) io.Reader {
 	named, _ := CompressionOf(name)
-	u := &decompressor{compression: named}
+	return newDecompressor(r, named, decodeToUTF8)
+}
+
+func newDecompressor(r io.Reader, c Compression, convert func(*bufio.Reader) (io.Reader, error)) *decompressor {
+	u := &decompressor{compression: c, convert: convert}
 	u.raw.Input = r
 	u.buffer = bufio.NewReaderSize(&u.raw, 64<<10)
 	return u
@@ -78,10 +82,12 @@ const (
 // ErrExpansion means that the content exceeds the limit of DecompressBounded.
 var ErrExpansion = fmt.Errorf("it expands more than %d times", MaxExpansion)
 
-// DecompressBounded is Decompress for a file that the user has not named, and that must not take unlimited time.
+// DecompressBounded is Decompress for a file that the user has not named, and that must not take unlimited time. It
+// converts no text, because the content may be binary data that starts like UTF-16.
 func DecompressBounded(r io.Reader) io.Reader {
 	input := &reader.Counting{Input: r}
-	return &boundedExpansion{input: input, content: reader.Counting{Input: Decompress(input, "")}}
+	content := newDecompressor(input, Plain, func(r *bufio.Reader) (io.Reader, error) { return r, rejectBinary(r) })
+	return &boundedExpansion{input: input, content: reader.Counting{Input: content}}
 }
 
 type boundedExpansion struct {
@@ -100,6 +106,7 @@ func (b *boundedExpansion) Read(p []byte) (int, error) {
 // decompressor is the reader that Decompress returns.
 type decompressor struct {
 	compression Compression
+	convert     func(*bufio.Reader) (io.Reader, error) // applied to the decompressed content
 	raw         reader.Counting
 	buffer      *bufio.Reader
 	decoded     io.Reader // nil until the first Read
@@ -149,7 +156,7 @@ func (u *decompressor) open() (err error) {
 		)
 	}
 	if err == nil {
-		u.decoded, err = decodeToUTF8(decoded)
+		u.decoded, err = u.convert(bufio.NewReader(decoded))
 	}
 	return err
 }

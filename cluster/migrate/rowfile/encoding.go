@@ -1,16 +1,15 @@
 package rowfile
 
 import (
-	"bytes"
+	"bufio"
 	"errors"
 	"fmt"
 	"io"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"meridian/store/textfile"
 )
 
-// ErrNoText means that the input is a binary file of a known kind.
+// ErrNoText means that the input is a binary file of a known kind, or UTF-32.
 var ErrNoText = errors.New("the input is not text")
 
 // binaryKinds describes, by their first bytes, the binary files that users mistake for text.
@@ -19,21 +18,26 @@ var binaryKinds = map[string]string{
 	"\xd0\xcf\x11\xe0": "an old Excel workbook (.xls); save it as CSV",
 }
 
-// decodeToUTF8 converts text with a UTF-16 byte order mark, as Windows programs write it, to UTF-8. It passes other
-// text through, and returns [ErrNoText] for a known binary file.
-func decodeToUTF8(r io.Reader) (io.Reader, error) {
-	prefix := make([]byte, 4)
-	n, err := io.ReadFull(r, prefix)
-	if err != nil && err != io.EOF && err != io.ErrUnexpectedEOF {
+// rejectBinary returns [ErrNoText] if r starts like a known binary file.
+func rejectBinary(r *bufio.Reader) error {
+	prefix, err := r.Peek(4)
+	if err != nil && err != io.EOF {
+		return err
+	}
+	if kind := binaryKinds[string(prefix)]; kind != "" {
+		return fmt.Errorf("%w but %s", ErrNoText, kind)
+	}
+	return nil
+}
+
+// decodeToUTF8 is [textfile.NewReader], but returns [ErrNoText] for UTF-32 and for a known binary file.
+func decodeToUTF8(r *bufio.Reader) (io.Reader, error) {
+	if err := rejectBinary(r); err != nil {
 		return nil, err
 	}
-	prefix = prefix[:n]
-	if kind := binaryKinds[string(prefix)]; kind != "" {
-		return nil, fmt.Errorf("%w but %s", ErrNoText, kind)
+	text, err := textfile.NewReader(r)
+	if errors.Is(err, textfile.ErrUTF32) {
+		return nil, fmt.Errorf("%w in UTF-8 or UTF-16: it %w", ErrNoText, err)
 	}
-	r = io.MultiReader(bytes.NewReader(prefix), r)
-	if bytes.HasPrefix(prefix, []byte("\xff\xfe")) || bytes.HasPrefix(prefix, []byte("\xfe\xff")) {
-		return transform.NewReader(r, unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM).NewDecoder()), nil
-	}
-	return r, nil
+	return text, err
 }

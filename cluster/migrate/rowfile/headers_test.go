@@ -1,6 +1,7 @@
 package rowfile
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"strings"
@@ -227,7 +228,7 @@ func TestJSONThatIsNotLines(t *testing.T) {
 	}
 }
 
-// UTF-16 is converted to UTF-8. Excel files are rejected with an error that names their format.
+// UTF-16 is converted to UTF-8, with or without its mark. Excel and UTF-32 are rejected with an error that names them.
 func TestUTF16IsReadAndExcelIsRejected(t *testing.T) {
 	text := "id,ciphertext\r\n1,AAAA\r\n"
 	// The map has the two byte order marks. Its values say which byte of a UTF-16 code unit holds an ASCII character.
@@ -238,16 +239,31 @@ func TestUTF16IsReadAndExcelIsRejected(t *testing.T) {
 			pair[at] = b
 			input = append(input, pair[:]...)
 		}
-		got, err := io.ReadAll(Decompress(strings.NewReader(string(input)), "keys.csv"))
-		if err != nil || string(got) != text {
-			t.Errorf("UTF-16 %x: %q, %v; want %v and no error", order, got, err, text)
+		for _, input := range [][]byte{input, input[len(order):]} {
+			got, err := io.ReadAll(Decompress(bytes.NewReader(input), "keys.csv"))
+			if err != nil || string(got) != text {
+				t.Errorf("UTF-16 %x: %q, %v; want %v and no error", input[:4], got, err, text)
+			}
 		}
 	}
-	for prefix, want := range map[string]string{"PK\x03\x04 and more": "Excel", "\xd0\xcf\x11\xe0\xa1": "Excel"} {
+	for prefix, want := range map[string]string{
+		"PK\x03\x04 and more":  "Excel",
+		"\xd0\xcf\x11\xe0\xa1": "Excel",
+		"\xff\xfe\x00\x00":     "UTF-32",
+	} {
 		if _, err := io.ReadAll(Decompress(strings.NewReader(prefix), "keys.xlsx")); !errors.Is(err, ErrNoText) ||
 			!strings.Contains(err.Error(), want) {
 			t.Errorf("%x: ReadAll returned %v; want ErrNoText that contains %q", prefix, err, want)
 		}
+	}
+}
+
+// A census searches compressed values, which may be binary. Converting one would hide the ciphertexts in it.
+func TestDecompressBoundedKeepsBinaryDataThatStartsLikeUTF16(t *testing.T) {
+	const value = "\x01\x00\x02\x00ciphertext"
+	got, err := io.ReadAll(DecompressBounded(strings.NewReader(value)))
+	if err != nil || string(got) != value {
+		t.Errorf("got %q, %v; want %q", got, err, value)
 	}
 }
 

@@ -1,6 +1,7 @@
 package rowfile
 
 import (
+	"bufio"
 	"bytes"
 	"io"
 	"unicode/utf8"
@@ -67,7 +68,7 @@ func (r *Row) ReadContext(text []byte) { r.Context, _ = r.parseContext(text) }
 // ReadContextFile parses a file that holds only an encryption context. It accepts UTF-16, a byte order mark and
 // surrounding whitespace, as editors and shells write them.
 func (r *Row) ReadContextFile(content []byte) {
-	text, err := decodeToUTF8(bytes.NewReader(content))
+	text, err := decodeToUTF8(bufio.NewReader(bytes.NewReader(content)))
 	if err == nil {
 		content, err = io.ReadAll(text)
 	}
