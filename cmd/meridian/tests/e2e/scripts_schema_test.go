@@ -1,5 +1,3 @@
-//go:build e2e
-
 package e2e
 
 import (
@@ -18,13 +16,9 @@ import (
 // execOfJSON matches a script line that runs meridian in the foreground, and may ask for JSON.
 var execOfJSON = regexp.MustCompile(`(?m)^((?:\[\S+\] |! )*)exec( meridian [^&\n]*json[^&\n]*)$`)
 
-// withSchemaChecks returns copies of the scripts in dir that use execjson for JSON results, because testscript has no
-// hook for its own exec. The lines keep their numbers.
-func withSchemaChecks(t *testing.T, dir string) (copies []string) {
-	scripts, err := filepath.Glob(filepath.Join(dir, "*.txt"))
-	if err != nil || len(scripts) == 0 {
-		t.Fatalf("%s has no scripts: %v", dir, err)
-	}
+// withSchemaChecks returns copies of the scripts that use execjson for JSON results, because testscript has no hook
+// for its own exec. The lines keep their numbers.
+func withSchemaChecks(t *testing.T, scripts []string) (copies []string) {
 	copyDir := t.TempDir()
 	for _, script := range scripts {
 		archive, err := txtar.ParseFile(script)

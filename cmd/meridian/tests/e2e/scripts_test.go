@@ -1,9 +1,6 @@
-//go:build e2e
-
 package e2e
 
 import (
-	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -21,55 +18,52 @@ import (
 
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/tier"
 )
 
-// TestScripts runs the scripts in testdata/script, whose commands a user could type. Each script has its own working
-// and home directory, and finds the binary first in its PATH.
-func TestScripts(t *testing.T) { runScripts(t, "script") }
-
-var (
-	longScripts    = flag.Bool("scripts.long", false, "run the scripts in testdata/long")
-	vaultScripts   = flag.Bool("scripts.vault", false, "run the scripts in testdata/vault, which need vault in PATH")
-	earlierRelease = flag.String("scripts.from", "",
-		"the binary of an earlier release, for the scripts in testdata/upgrade")
-)
-
-func TestLongScripts(t *testing.T) {
-	if !*longScripts {
-		t.Skip("needs -scripts.long")
-	}
-	runScripts(t, "long")
+// everydayScripts are the scripts in testdata/script that take the main path of each command.
+var everydayScripts = []string{
+	"backups", "cli_batch", "cli_export", "cli_failover", "cli_file_reencrypt", "cli_import", "cli_keys",
+	"cli_migrate_folder", "cli_migrate_redo", "cli_migrate_ways", "cli_replicas", "cli_retire", "cli_sign",
+	"cli_trust", "cli_users", "cli_versions", "dry_run_hosts", "login", "login_several", "migrate_new_key",
+	"migrate_within", "region_handover", "region_pair", "user_allow", "users_travel", "workload", "workload_export",
 }
 
-func TestVaultScripts(t *testing.T) {
-	if !*vaultScripts {
-		t.Skip("needs -scripts.vault")
+// TestEverydayScripts tests the commands in the slow tier, which has no build tag. A copy of the test binary acts as
+// meridian (see TestMain), so "go test -cover" counts the statements that the commands and their servers execute.
+func TestEverydayScripts(t *testing.T) {
+	tier.Slow(t)
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
 	}
-	runScripts(t, "vault")
+	binary := filepath.Join(t.TempDir(), "meridian")
+	if out, err := exec.Command("cp", self, binary).CombinedOutput(); err != nil {
+		t.Fatalf("copying the test binary: %v\n%s", err, out)
+	}
+	var scripts []string
+	for _, name := range everydayScripts {
+		scripts = append(scripts, filepath.Join("testdata", "script", name+".txt"))
+	}
+	runScripts(t, scripts, binary)
 }
 
-func TestUpgradeScripts(t *testing.T) {
-	if *earlierRelease == "" {
-		t.Skip("needs -scripts.from")
-	}
-	runScripts(t, "upgrade")
-}
-
-// runScripts runs the scripts in a directory of testdata.
-func runScripts(t *testing.T, dir string) {
+// runScripts runs scripts whose commands a user could type. Each script has its own working and home directory, finds
+// the binary first in its PATH, and gets the further variables in env.
+func runScripts(t *testing.T, scripts []string, binary string, env ...string) {
 	testscript.Run(t, testscript.Params{
-		Files: withSchemaChecks(t, filepath.Join("testdata", dir)),
+		Files: withSchemaChecks(t, scripts),
 		Setup: func(e *testscript.Env) error {
 			runtime := filepath.Join(e.WorkDir, "run")
 			if err := os.Mkdir(runtime, 0o700); err != nil {
 				return err
 			}
-			e.Setenv("PATH", filepath.Dir(harness.Binary)+string(filepath.ListSeparator)+e.Getenv("PATH"))
+			e.Setenv("PATH", filepath.Dir(binary)+string(filepath.ListSeparator)+e.Getenv("PATH"))
 			e.Setenv("XDG_RUNTIME_DIR", runtime)
 			e.Setenv("MERIDIAN_DIR", runtime)
 			e.Setenv("HOME", e.WorkDir)
 			e.Setenv("NO_COLOR", "1")
-			e.Setenv("EARLIER", *earlierRelease)
+			e.Vars = append(e.Vars, env...)
 			return nil
 		},
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){

@@ -19,15 +19,15 @@ import (
 
 var jsonFlag = regexp.MustCompile(` (-o ?|--output[ =])json `)
 
-// AsksForJSON reports whether a command line has --output json.
-func AsksForJSON(args []string) bool {
+// asksForJSON reports whether a command line has --output json.
+func asksForJSON(args []string) bool {
 	return jsonFlag.MatchString(" " + strings.Join(args, " ") + " ")
 }
 
 // Check returns an error unless stdout matches a definition that names the command in args. It ignores a command that
 // was not asked for JSON, or that printed no result.
 func Check(args []string, stdout string) error {
-	if !AsksForJSON(args) || stdout == "" || slices.Contains(args, "--explain-api") {
+	if !asksForJSON(args) || stdout == "" || slices.Contains(args, "--explain-api") {
 		return nil
 	}
 	mutex.Lock()
