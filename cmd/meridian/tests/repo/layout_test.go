@@ -84,6 +84,11 @@ var importRules = []struct {
 		[]string{"cmd/meridian/internal/cli", commands + "..."},
 	},
 	{
+		"neither a target nor a node knows of flags and output",
+		[]string{"cmd/meridian/internal/target", "cmd/meridian/internal/daemon"},
+		[]string{"cmd/meridian/internal/cli", commands + "..."},
+	},
+	{
 		"the lease protocol has no I/O, so that it can be simulated",
 		[]string{"cluster/node/internal/lease"},
 		[]string{"net/...", "os", "github.com/hashicorp/..."},
