@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/replicate"
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/must"
 )
 
 // Region west loses power. Region east creates keys and an application (a user with a key), and then revokes the access
@@ -100,9 +101,7 @@ func (d *drill) createKeys(r *region, count int) {
 		AccessKeyID: creator.accessKeyID,
 		Secret:      []byte(creator.secret),
 	})
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	must.OK(r.t, err)
 	defer c.Close()
 	harness.CreateKeys(r.t, c, count)
 }

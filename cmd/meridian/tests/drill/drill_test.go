@@ -19,6 +19,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/regionstatus"
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/must"
 )
 
 // drill is a disaster recovery drill: two regions under load, and a record of the operator's actions so far.
@@ -286,9 +287,7 @@ func (d *drill) wantDecryptable(r *region) {
 			return nil
 		})
 	}
-	if err := calls.Wait(); err != nil {
-		d.t.Fatal(err)
-	}
+	must.OK(d.t, calls.Wait())
 }
 
 // finish ends a drill. It enables the keys that the drill has disabled or scheduled for deletion, and checks that both
@@ -304,9 +303,7 @@ func (d *drill) finish(survivor *region) {
 			home = survivor
 		}
 		var key struct{ State string }
-		if err := home.query(&key, "key", "describe", a.keyID); err != nil {
-			d.t.Fatal(err)
-		}
+		must.OK(d.t, home.query(&key, "key", "describe", a.keyID))
 		d.load.expect(mayServeOrDeny, a, d.west, d.east)
 		if key.State == "PendingDeletion" {
 			home.run("key", "undelete", a.keyID)

@@ -16,6 +16,7 @@ import (
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/store/storepb"
+	"meridian/store/storetest/must"
 )
 
 // The tests in this file interrupt a command by killing either its process or the leaders of both regions. A step is
@@ -178,9 +179,7 @@ func (d *drill) killAtStep(v victim, step int, isStep func(harness.Message) bool
 	_, err := harness.RunContext(ctx, nil, r.Region.Nodes[0], throughProxies...)
 	d.filter.Store(previous)
 	if seen.Swap(int64(step)) < int64(step) {
-		if err != nil {
-			d.t.Fatal(err)
-		}
+		must.OK(d.t, err)
 		return false
 	}
 	d.t.Logf("step %d, %s: the command returns %v", step, <-killedAt, err)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/must"
 )
 
 // application is a user with an access key, a KMS key of its own, and a policy that allows it to use that KMS key.
@@ -126,9 +127,7 @@ func (l *load) check(action string, of assignment, call func() error) bool {
 // connect gives the applications the region's current nodes and CA.
 func (l *load) connect(r *region) {
 	ca, err := os.ReadFile(r.Region.CAFile)
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	must.OK(l.t, err)
 	e := endpoints{ca: string(ca)}
 	for _, n := range r.Region.Nodes {
 		e.addresses = append(e.addresses, n.API)

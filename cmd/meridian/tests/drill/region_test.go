@@ -15,6 +15,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/regionstatus"
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/must"
 )
 
 const nodesPerRegion = 3
@@ -101,9 +102,7 @@ func (r *region) query(result any, args ...string) error {
 func (r *region) describe() string {
 	r.t.Helper()
 	file := filepath.Join(r.t.TempDir(), r.id+".region")
-	if err := os.WriteFile(file, []byte(r.run("region", "describe", "--with-access-key")), 0o600); err != nil {
-		r.t.Fatal(err)
-	}
+	must.OK(r.t, os.WriteFile(file, []byte(r.run("region", "describe", "--with-access-key")), 0o600))
 	return file
 }
 

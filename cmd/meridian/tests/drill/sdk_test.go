@@ -13,6 +13,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"meridian/store/storetest/must"
 )
 
 // sdk makes calls with the official Go SDK, through the program in .ci/sdk/go-v3/relay.
@@ -28,9 +30,7 @@ func startSDK(t *testing.T) sdk {
 	c.Stderr = os.Stderr
 	in, errIn := c.StdinPipe()
 	out, errOut := c.StdoutPipe()
-	if err := errors.Join(errIn, errOut, c.Start()); err != nil {
-		t.Fatal(err)
-	}
+	must.OK(t, errors.Join(errIn, errOut, c.Start()))
 	relay := jsonrpc.NewClient(struct {
 		io.Reader
 		io.WriteCloser

@@ -12,6 +12,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/store"
+	"meridian/store/storetest/must"
 )
 
 // A region of this build is paired with one of the last release. Each must learn which features the other
@@ -21,9 +22,7 @@ func TestOlderReleaseSharesProfilesAndSignIn(t *testing.T) {
 	r, newer, older := startWithOlderRelease(t)
 	o := &operator{t: t, regionsFile: r.RegionsFile()}
 	jwks := filepath.Join(t.TempDir(), "jwks.json")
-	if err := os.WriteFile(jwks, []byte(oidctest.KeySet(t, oidctest.NewKey(t, "k"))), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.OK(t, os.WriteFile(jwks, []byte(oidctest.KeySet(t, oidctest.NewKey(t, "k"))), 0o600))
 	o.run(newer, "region", "pair", o.regionsFile)
 	for _, region := range r.Layout.Regions {
 		c := r.Client(region)

@@ -18,6 +18,7 @@ import (
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/store"
+	"meridian/store/storetest/must"
 )
 
 var creatorBinary = flag.String("upgrade.creator", "", "the meridian binary of a release below the floor, which creates the pair")
@@ -91,9 +92,7 @@ func startPairOfLastRelease(t *testing.T) (*harness.Regions, *operator) {
 	for _, n := range nodes {
 		var page protocol.OpsStatus
 		_, body := r.Get(n, "/status")
-		if err := json.Unmarshal([]byte(body), &page); err != nil {
-			t.Fatal(err)
-		}
+		must.OK(t, json.Unmarshal([]byte(body), &page))
 		if level := page.Status.FeatureLevel; level >= store.FloorLevel {
 			t.Fatalf("%s has feature level %d before the upgrade, want less than %d", n.ID, level, store.FloorLevel)
 		}
@@ -151,9 +150,7 @@ func pairStatus(t *testing.T, c *client.Client) (status protocol.PairStatus) {
 	if err == nil {
 		err = json.Unmarshal([]byte(response.Status), &status)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.OK(t, err)
 	return status
 }
 
@@ -174,9 +171,7 @@ func requireTakeoverEndsReplays(o *operator, r *harness.Regions, key string) {
 		} `json:"partner"`
 	}
 	created := o.run(first, "user", "create", "admin", "--policy", "AliyunKMSFullAccess", "--output", "json")
-	if err := json.Unmarshal([]byte(created), &user); err != nil {
-		t.Fatal(err)
-	}
+	must.OK(t, json.Unmarshal([]byte(created), &user))
 	enable := func(at time.Time) error {
 		c, err := client.New(client.Config{
 			Endpoints:   user.Partner.Endpoints,

@@ -16,6 +16,7 @@ import (
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/must"
 )
 
 var shortWaitBinary = flag.String("purges.binary", "", "this build with short waiting periods; see .ci/run full purges")
@@ -92,9 +93,7 @@ func createAndDeleteKeys(t *testing.T, c *client.Client, count int) {
 			return err
 		})
 	}
-	if err := group.Wait(); err != nil {
-		t.Fatal(err)
-	}
+	must.OK(t, group.Wait())
 }
 
 // startWrites updates a key continuously until the returned function is called. As a result, the region nearly always

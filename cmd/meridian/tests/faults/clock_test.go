@@ -16,6 +16,7 @@ import (
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
 	"meridian/store"
+	"meridian/store/storetest/must"
 )
 
 // clocks are one node's two clocks, which a test makes jump. The boot clock is the monotonic one that times leases.
@@ -47,9 +48,7 @@ func TestClockSteps(t *testing.T) {
 	// Each node increments a counter in the description of its own key, and all nodes keep reading all counters.
 	for i := range 3 {
 		key, err := clustertest.CreateKey(ctx, region.Node(i), regionID)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.OK(t, err)
 		workers.Go(func() { countInProcess(ctx, h, region, i, key) })
 		for at := range 3 {
 			workers.Go(func() { readInProcess(ctx, h, region, at, key) })

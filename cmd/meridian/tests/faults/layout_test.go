@@ -81,9 +81,7 @@ func layOut(t testing.TB, dir, dataDir string, count, spare int, set ...string) 
 	for _, n := range r.nodes[count:] {
 		r.vacate(n)
 	}
-	if err := r.write(set); err != nil {
-		t.Fatal(err)
-	}
+	must.OK(t, r.write(set))
 	return r
 }
 

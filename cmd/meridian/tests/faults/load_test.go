@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/must"
 )
 
 // load holds the client workers that call the region throughout a scenario, and their results.
@@ -63,9 +64,7 @@ func (l *load) caller(name string) *caller {
 	stream := l.streams
 	l.mu.Unlock()
 	c, err := newCaller(name, l.region.hosts(), l.history, rand.New(rand.NewPCG(l.seed, stream)))
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	must.OK(l.t, err)
 	return c
 }
 

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"meridian/store/storetest/must"
 )
 
 // movedLog is the strace log of a correct migration of the file /b/keys/k, followed by its rollback. The log has three
@@ -48,9 +50,7 @@ func TestMoveDisk(t *testing.T) {
 	violationsIn := func(lines []string) []string {
 		t.Helper()
 		d := newDiskModel("/b", "/b/run/journal", "/b/keys")
-		if err := d.replay(strings.NewReader(strings.Join(lines, ""))); err != nil {
-			t.Fatal(err)
-		}
+		must.OK(t, d.replay(strings.NewReader(strings.Join(lines, ""))))
 		if d.checkpoints != 1 {
 			t.Fatalf("the model saw %d checkpoints, want 1", d.checkpoints)
 		}

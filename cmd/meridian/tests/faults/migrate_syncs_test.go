@@ -22,6 +22,7 @@ import (
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/must"
 )
 
 // movingIn is the name of an environment variable. If that is set, this test binary runs the migration in the directory
@@ -55,28 +56,20 @@ func TestMigrationSyncs(t *testing.T) {
 		t.Run(strings.ReplaceAll(c.name, " ", "-"), func(t *testing.T) {
 			// In the child process, only run the migration.
 			if base := os.Getenv(movingIn); base != "" {
-				if err := c.move(mover(base)); err != nil {
-					t.Fatal(err)
-				}
+				must.OK(t, c.move(mover(base)))
 				return
 			}
 			base, err := filepath.EvalSymlinks(t.TempDir())
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.OK(t, err)
 			m := mover(base)
 			d := m.traced(t)
 			if c.folder == "keys" {
 				d.dir = m.at(c.folder)
 			}
 			log, err := os.Open(m.at("log"))
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.OK(t, err)
 			defer log.Close()
-			if err := d.replay(log); err != nil {
-				t.Fatal(err)
-			}
+			must.OK(t, d.replay(log))
 			for _, text := range d.wrong[:min(len(d.wrong), 10)] {
 				t.Error(text)
 			}
@@ -112,19 +105,13 @@ func (m mover) traced(t *testing.T) *diskModel {
 			// The zero byte marks the file as a raw ciphertext. A file of text would have to be valid Base64.
 			err = os.WriteFile(at, fmt.Append(nil, "\x00blob ", i), 0o600)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.OK(t, err)
 	}
 	for _, folder := range []string{"moved", "run", "tmp"} {
-		if err := os.Mkdir(m.at(folder), 0o700); err != nil {
-			t.Fatal(err)
-		}
+		must.OK(t, os.Mkdir(m.at(folder), 0o700))
 	}
 	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.OK(t, err)
 	test, sub, _ := strings.Cut(t.Name(), "/")
 	args := append(traceMove(m.at("log")), self, "-test.run", "^"+test+"$/^"+sub+"$", "-faults.binary", harness.Binary)
 	c := exec.CommandContext(t.Context(), args[0], args[1:]...)

@@ -2,7 +2,11 @@
 
 package faults
 
-import "time"
+import (
+	"time"
+
+	"meridian/store/storetest/must"
+)
 
 // cutLeader cuts the leader off from its peers, but not from its clients. The peers must accept writes, and the old
 // leader must be unavailable once its lease has expired.
@@ -100,7 +104,5 @@ func slowLinks(r *run) {
 
 func (r *run) must(err error) {
 	r.Helper()
-	if err != nil {
-		r.Fatal(err)
-	}
+	must.OK(r, err)
 }

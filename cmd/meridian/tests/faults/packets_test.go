@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest/must"
 )
 
 // dropPackets makes the kernel drop a node's packets for a while. Unlike a partition made with the test's proxies, this
@@ -153,9 +154,7 @@ const namespaced = "FAULTS_NAMESPACED"
 // where its packet filter and its name server affect no other process.
 func (s scenario) startApart(t *testing.T) {
 	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.OK(t, err)
 	args := []string{"--net", "--mount", "sh", "-c", `ip link set lo up && exec "$0" "$@"`, self,
 		"-test.run", "^" + t.Name() + "$", "-test.v"}
 	flag.Visit(func(f *flag.Flag) {

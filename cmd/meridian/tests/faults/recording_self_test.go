@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"meridian/store/storetest/must"
 )
 
 // This tests two helpers of the power-loss scenario. The function replay parses a server's strace log, and the method
@@ -29,9 +31,7 @@ func TestReplay(t *testing.T) {
 12 +++ killed by SIGKILL +++
 12 fdatasync(7</d/a> <unfini`
 	files, err := replay(strings.NewReader(log))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.OK(t, err)
 	f := files["/d/a"]
 	if f == nil || len(f.changes) != 4 || f.durable != 2 {
 		t.Fatalf("recorded %+v, want 4 changes, of which 2 are durable", f)
@@ -39,13 +39,9 @@ func TestReplay(t *testing.T) {
 	seen := map[string]bool{}
 	for i := range uint64(32) {
 		path := filepath.Join(t.TempDir(), "a")
-		if err := f.rebuild(path, rand.New(rand.NewPCG(i, 0))); err != nil {
-			t.Fatal(err)
-		}
+		must.OK(t, f.rebuild(path, rand.New(rand.NewPCG(i, 0))))
 		b, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.OK(t, err)
 		seen[string(b)] = true
 	}
 	want := map[string]bool{"AB\x00\x00": true, "ABC\x00": true}

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	verifier "meridian/cluster/audit/verify"
+	"meridian/store/storetest/must"
 )
 
 // scenario describes a fault, and the checks that apply during it.
@@ -332,9 +333,7 @@ func (res result) publish(t testing.TB) {
 		return
 	}
 	f, err := os.OpenFile(*results, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.OK(t, err)
 	defer f.Close()
 	if _, err := fmt.Fprintf(f, "%s\n", line); err != nil {
 		t.Error(err)

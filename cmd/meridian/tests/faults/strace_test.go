@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"meridian/store/storetest/must"
 )
 
 // tracer is an strace process that is attached to a running server, and injects faults into its system calls.
@@ -31,9 +33,7 @@ func (r *run) trace(n *host, calls string, files []string, args ...string) *trac
 	var output strings.Builder
 	t.cmd.Stderr = &output
 	t.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	if err := t.cmd.Start(); err != nil {
-		r.Fatal(err)
-	}
+	must.OK(r, t.cmd.Start())
 	go func() {
 		_ = t.cmd.Wait()
 		close(t.done)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"meridian/cmd/meridian/internal/devregion"
+	"meridian/store/storetest/must"
 )
 
 // AWSSigner builds requests of the AWS KMS API for one node, with the headers of the AWS SDK for Go v2.
@@ -43,9 +44,7 @@ func (s AWSSigner) Keys(now time.Time) (keys [][]byte) {
 func (s AWSSigner) Request(t testing.TB, now time.Time, operation, body string) *http.Request {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.Node.Endpoint(), strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.OK(t, err)
 	timestamp := now.UTC().Format("20060102T150405Z")
 	var names []string
 	var headers string
@@ -89,9 +88,7 @@ func hmacSHA256(key []byte, text string) []byte {
 func TLSConfig(t testing.TB, region *devregion.Region) *tls.Config {
 	t.Helper()
 	ca, err := os.ReadFile(region.CAFile)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.OK(t, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca)
 	return &tls.Config{RootCAs: roots}

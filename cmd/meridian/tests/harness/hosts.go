@@ -15,6 +15,7 @@ import (
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/devregion"
+	"meridian/store/storetest/must"
 )
 
 // Hosts is a region that is set up with init and join, as an operator would. Each node has a directory of its own, and
@@ -211,8 +212,6 @@ func RunContext(ctx context.Context, program []string, on *devregion.Node, args 
 func (r *Regions) MustRun(on *devregion.Node, args ...string) string {
 	r.T.Helper()
 	out, err := r.Run(on, args...)
-	if err != nil {
-		r.T.Fatal(err)
-	}
+	must.OK(r.T, err)
 	return out
 }

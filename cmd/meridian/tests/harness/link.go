@@ -22,6 +22,7 @@ import (
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/devregion"
+	"meridian/store/storetest/must"
 )
 
 // Route holds the endpoints at which other regions call a region, and the CA that they trust for those endpoints.
@@ -35,9 +36,7 @@ type Route struct {
 func (r *Regions) DirectRoute(region *devregion.Region) Route {
 	r.T.Helper()
 	ca, err := os.ReadFile(region.CAFile)
-	if err != nil {
-		r.T.Fatal(err)
-	}
+	must.OK(r.T, err)
 	route := Route{Region: region, CA: ca}
 	for _, n := range region.Nodes {
 		route.Endpoints = append(route.Endpoints, n.Endpoint())
@@ -62,21 +61,13 @@ type Filter func(ctx context.Context, m Message) (pass bool)
 func (r *Regions) ProxyRoute(region *devregion.Region, filter Filter) Route {
 	r.T.Helper()
 	ca, err := transport.NewCA(region.ID)
-	if err != nil {
-		r.T.Fatal(err)
-	}
+	must.OK(r.T, err)
 	certPEM, keyPEM, err := ca.Issue("proxy", []string{"127.0.0.1"})
-	if err != nil {
-		r.T.Fatal(err)
-	}
+	must.OK(r.T, err)
 	cert, err := tls.X509KeyPair(certPEM, keyPEM)
-	if err != nil {
-		r.T.Fatal(err)
-	}
+	must.OK(r.T, err)
 	upstreamTLS, err := (&client.Config{CA: r.DirectRoute(region).CA, OnlyCA: true}).TLS()
-	if err != nil {
-		r.T.Fatal(err)
-	}
+	must.OK(r.T, err)
 	upstream := &http.Transport{TLSClientConfig: upstreamTLS, MaxIdleConnsPerHost: 64}
 	r.T.Cleanup(upstream.CloseIdleConnections)
 	route := Route{Region: region, CA: ca.CertPEM()}

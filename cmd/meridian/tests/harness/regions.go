@@ -16,6 +16,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/internal/target"
+	"meridian/store/storetest/must"
 )
 
 // ProcessesWith returns the PID and command line of every other process whose command line contains text. Arguments are
@@ -63,9 +64,7 @@ func PrepareRegions(t testing.TB, count, nodes int, set ...string) *Regions {
 func PrepareRegionsIn(t testing.TB, dir string, count, nodes int, set ...string) *Regions {
 	t.Helper()
 	layout, err := devregion.Prepare(devregion.Options{Dir: dir, Regions: count, Nodes: nodes})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.OK(t, err)
 	r := &Regions{
 		T:        t,
 		Layout:   layout,
@@ -102,9 +101,7 @@ func (r *Regions) Start(nodes ...*devregion.Node) {
 	for _, n := range nodes {
 		r.Launcher.Args = slices.Concat(common, r.nodeArgs[n])
 		p, err := r.Launcher.Start(n)
-		if err != nil {
-			r.T.Fatal(err)
-		}
+		must.OK(r.T, err)
 		r.Running[n] = p
 	}
 }
@@ -118,9 +115,7 @@ func (r *Regions) WaitReady(nodes ...*devregion.Node) {
 	}
 	ctx, cancel := context.WithTimeout(r.T.Context(), clitest.Timeout)
 	defer cancel()
-	if err := devregion.WaitReady(ctx, processes); err != nil {
-		r.T.Fatal(err)
-	}
+	must.OK(r.T, devregion.WaitReady(ctx, processes))
 }
 
 // Kill sends SIGKILL to all the nodes, and then waits for them to exit.
@@ -181,9 +176,7 @@ func (r *Regions) Client(region *devregion.Region, nodes ...*devregion.Node) *cl
 		nodes = region.Nodes
 	}
 	c, err := region.Client(nodes...)
-	if err != nil {
-		r.T.Fatal(err)
-	}
+	must.OK(r.T, err)
 	r.T.Cleanup(c.Close)
 	return c
 }
@@ -206,9 +199,7 @@ func (r *Regions) RegionsFile() string {
 		ready.Regions = append(ready.Regions, entry)
 	}
 	path := filepath.Join(r.T.TempDir(), "regions.json")
-	if err := ready.Write(path); err != nil {
-		r.T.Fatal(err)
-	}
+	must.OK(r.T, ready.Write(path))
 	return path
 }
 
@@ -274,9 +265,7 @@ func TryGet(url string) (status int, body string) {
 func LogEvents(t testing.TB, n *devregion.Node) []string {
 	t.Helper()
 	text, err := os.ReadFile(n.LogFile)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.OK(t, err)
 	var events []string
 	for line := range strings.Lines(string(text)) {
 		if _, rest, ok := strings.Cut(line, `"event":"`); ok {
