@@ -9,10 +9,11 @@ import (
 	"meridian/store/storetest/tier"
 )
 
-// encryptsUnder checks which key a single call, a batch and an AWS call use for a name, and which key their audit
-// records name. An empty want means a denial.
-func encryptsUnder(t *testing.T, h *apitest.Harness, signedFor, name, want string) {
+// encryptsUnder checks which key a single call, a batch and an AWS call use for the first alias, and which key their
+// audit records name. An empty want means a denial.
+func encryptsUnder(t *testing.T, h *apitest.Harness, signedFor, want string) {
 	t.Helper()
+	const name = protocol.FirstAlias
 	p := params{protocol.ParamRegionID: signedFor, "KeyId": name, "Plaintext": apitest.B64("x")}
 	single := h.Call(t, "Encrypt", p)
 	batch := h.OK(t, "BatchEncrypt", apitest.With(p, "Items", "[{},{}]"))
@@ -61,8 +62,8 @@ func TestDefaultAliasFallsBackToTheOtherDefaultKey(t *testing.T) {
 	} {
 		u := newUser(test.statements...)
 		t.Run(name, func(t *testing.T) {
-			encryptsUnder(t, u, apitest.RegionA, protocol.FirstAlias, test.forA)
-			encryptsUnder(t, u, apitest.RegionB, protocol.FirstAlias, test.forB)
+			encryptsUnder(t, u, apitest.RegionA, test.forA)
+			encryptsUnder(t, u, apitest.RegionB, test.forB)
 		})
 	}
 
@@ -92,7 +93,7 @@ func TestDefaultAliasFallsBackToTheOtherDefaultKey(t *testing.T) {
 		u.OK(t, "CreateUser", params{"UserName": u.User, "Local": "true"})
 		u = u.NewAccessKey(t)
 		u.May(t, apitest.Allow("kms:*", f.Partner.ARN("key/"+f.LostDefault)))
-		encryptsUnder(t, u, apitest.RegionB, protocol.FirstAlias, denied)
+		encryptsUnder(t, u, apitest.RegionB, denied)
 	})
 	t.Run("each item of a batch decides for itself", func(t *testing.T) {
 		row := func(value string) string { return apitest.When("StringEquals", "kms:EncryptionContext:row", value) }
@@ -108,7 +109,7 @@ func TestDefaultAliasFallsBackToTheOtherDefaultKey(t *testing.T) {
 	})
 	t.Run("a Deny in the key policy", func(t *testing.T) {
 		f.Partner.SetKeyPolicy(t, f.OwnDefault, apitest.Deny("kms:Encrypt", "*", apitest.Whom("*")))
-		encryptsUnder(t, app, apitest.RegionB, protocol.FirstAlias, denied)
+		encryptsUnder(t, app, apitest.RegionB, denied)
 	})
 }
 

@@ -104,7 +104,7 @@ func (d *devRun) serve(ctx context.Context) error {
 		if err := d.announceStart(); err != nil {
 			return err
 		}
-		defer os.Remove(target.StartingDevFile()) // a leftover is harmless once this process has exited
+		defer func() { _ = os.Remove(target.StartingDevFile()) }() // a leftover is harmless once this process has exited
 	}
 	if err := d.start(ctx); err != nil {
 		return err
