@@ -25,7 +25,7 @@ func TestInterruptibleReaderPassesOnDataAndErrors(t *testing.T) {
 func TestInterruptibleReaderStopsOnCancellation(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	noResponse, end := io.Pipe()
-	defer end.Close()
+	defer func() { _ = end.Close() }()
 	p := Interruptible(ctx, noResponse)
 	go func() {
 		_, _ = end.Write([]byte("x")) // blocks until the reader below takes the byte

@@ -120,7 +120,7 @@ func TestOpenNoncesRemovesOldFilesOrFails(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer interrupted.Close()
+	defer func() { _ = interrupted.Close() }()
 	g := mustOpenNonces(t, settings)
 	if left, err := os.ReadDir(filepath.Dir(settings.Path)); err != nil || len(left) != 0 {
 		t.Errorf("the directory has the files %v, and the error is %v; want it empty", left, err)

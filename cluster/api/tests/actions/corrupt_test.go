@@ -243,7 +243,7 @@ func TestPartnerLearnsOfDamageToTheProfileItself(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { b.Store.Close() })
+	t.Cleanup(func() { _ = b.Store.Close() })
 	if err := b.View(func(v *store.View) error {
 		_, err := v.TransportKeys()
 		return err

@@ -33,12 +33,12 @@ type errorCase struct {
 
 // errorCases maps a name to a function that prepares the region and returns the failing request.
 var errorCases = map[string]func(t *testing.T, h *apitest.Harness) errorCase{
-	"no details": func(t *testing.T, h *apitest.Harness) errorCase {
+	"no details": func(*testing.T, *apitest.Harness) errorCase {
 		return errorCase{
 			action: "DescribeKey", params: params{"KeyId": "alias/none"}, code: protocol.CodeForbiddenAliasNotFound,
 		}
 	},
-	"missing parameter": func(t *testing.T, h *apitest.Harness) errorCase {
+	"missing parameter": func(*testing.T, *apitest.Harness) errorCase {
 		return errorCase{action: "DescribeKey", code: protocol.CodeMissingParameter, details: params{"Parameter": "KeyId"}}
 	},
 	"invalid parameter": func(t *testing.T, h *apitest.Harness) errorCase {
@@ -51,7 +51,7 @@ var errorCases = map[string]func(t *testing.T, h *apitest.Harness) errorCase{
 			phrases: []string{"Plaintext"},
 		}
 	},
-	"missing parameter in a dry run": func(t *testing.T, h *apitest.Harness) errorCase {
+	"missing parameter in a dry run": func(*testing.T, *apitest.Harness) errorCase {
 		return errorCase{
 			action:  "Encrypt",
 			params:  params{"Plaintext": apitest.B64("a"), "DryRun": "true"},
@@ -102,7 +102,7 @@ var errorCases = map[string]func(t *testing.T, h *apitest.Harness) errorCase{
 			details: params{"KeyId": key, "KeyOrigin": "Aliyun_KMS"},
 		}
 	},
-	"key of another region": func(t *testing.T, h *apitest.Harness) errorCase {
+	"key of another region": func(*testing.T, *apitest.Harness) errorCase {
 		return errorCase{
 			action:  "DescribeKey",
 			params:  params{"KeyId": "acs:kms:cn-other-1:" + apitest.Account + ":alias/a"},
@@ -110,7 +110,7 @@ var errorCases = map[string]func(t *testing.T, h *apitest.Harness) errorCase{
 			details: params{"Parameter": "KeyId", "Region": apitest.RegionID, "OwnerRegion": "cn-other-1"},
 		}
 	},
-	"ciphertext of another region": func(t *testing.T, h *apitest.Harness) errorCase {
+	"ciphertext of another region": func(t *testing.T, _ *apitest.Harness) errorCase {
 		other := apitest.NewHarnessOf(t, api.Limits{}, "cn-other-1", apitest.Account)
 		return errorCase{
 			action:  "Decrypt",
@@ -120,7 +120,7 @@ var errorCases = map[string]func(t *testing.T, h *apitest.Harness) errorCase{
 			phrases: []string{" sealed in cn-other-1 by key ", "This region, " + apitest.RegionID + ", can't open it"},
 		}
 	},
-	"expired timestamp": func(t *testing.T, h *apitest.Harness) errorCase {
+	"expired timestamp": func(_ *testing.T, h *apitest.Harness) errorCase {
 		serverTime := h.Clock.Now().Add(time.Hour).Format(wire.TimeLayout)
 		return errorCase{
 			action:      "ListKeys",
@@ -139,7 +139,7 @@ var errorCases = map[string]func(t *testing.T, h *apitest.Harness) errorCase{
 			phrases: []string{"^CiphertextBlob does not open"},
 		}
 	},
-	"ciphertext that is not Base64": func(t *testing.T, h *apitest.Harness) errorCase {
+	"ciphertext that is not Base64": func(*testing.T, *apitest.Harness) errorCase {
 		return errorCase{
 			action:  "Decrypt",
 			params:  params{"CiphertextBlob": "!"},
@@ -158,7 +158,7 @@ var errorCases = map[string]func(t *testing.T, h *apitest.Harness) errorCase{
 			phrases: []string{"^CiphertextBlob does not decrypt"},
 		}
 	},
-	"feature level too low": func(t *testing.T, h *apitest.Harness) errorCase {
+	"feature level too low": func(_ *testing.T, h *apitest.Harness) errorCase {
 		h.ProposeErr = &node.LevelError{Needed: store.FloorLevel + 1, Levels: node.Levels{Region: store.FloorLevel}}
 		return errorCase{
 			action: "TrustRegion",
@@ -193,14 +193,14 @@ var errorCases = map[string]func(t *testing.T, h *apitest.Harness) errorCase{
 			details: params{"Reason": "Sealed"},
 		}
 	},
-	"no transport key": func(t *testing.T, h *apitest.Harness) errorCase {
+	"no transport key": func(*testing.T, *apitest.Harness) errorCase {
 		return errorCase{
 			action:  "GetTransportKey",
 			code:    protocol.CodeServiceUnavailableTemporary,
 			details: params{"Reason": "NoTransportKey"},
 		}
 	},
-	"unavailable without a reason": func(t *testing.T, h *apitest.Harness) errorCase {
+	"unavailable without a reason": func(_ *testing.T, h *apitest.Harness) errorCase {
 		h.ReadErr = node.ErrUnavailable
 		return errorCase{action: "ListKeys", code: protocol.CodeServiceUnavailableTemporary}
 	},

@@ -26,16 +26,16 @@ func NewKeyServer(t *testing.T, keys ...*oidctest.Key) *keyServer {
 	mux.HandleFunc("/keys", func(w http.ResponseWriter, _ *http.Request) {
 		s.Requests.Add(1)
 		if keys := s.Keys.Load(); keys != nil {
-			fmt.Fprint(w, *keys)
+			_, _ = fmt.Fprint(w, *keys)
 		} else {
 			w.WriteHeader(http.StatusBadGateway)
 		}
 	})
 	mux.HandleFunc("/.well-known/openid-configuration", func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprintf(w, `{"issuer":%q,"jwks_uri":%q}`, s.URL, s.URL+"/keys")
+		_, _ = fmt.Fprintf(w, `{"issuer":%q,"jwks_uri":%q}`, s.URL, s.URL+"/keys")
 	})
 	mux.HandleFunc("/other/.well-known/openid-configuration", func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprintf(w, `{"issuer":%q,"jwks_uri":%q}`, s.URL, s.URL+"/keys")
+		_, _ = fmt.Fprintf(w, `{"issuer":%q,"jwks_uri":%q}`, s.URL, s.URL+"/keys")
 	})
 	mux.Handle("/moved", http.RedirectHandler("/keys", http.StatusFound))
 	s.Server = httptest.NewUnstartedServer(mux)

@@ -228,11 +228,12 @@ func (r *simRegion) ownsCopy(k *simKey) bool {
 
 // enableCopy enables only this region's copy of a key, as the CLI's flag --here does. That does not undo a disable or a
 // deletion in both regions of a pair, so the simulation still expects such a key to be unusable.
-func (r *simRegion) enableCopy(k *simKey) apitest.Reply {
+func (r *simRegion) enableCopy(k *simKey) {
 	if r.ownsCopy(k) {
-		return r.reviveKey(k, "EnableKey", params{"Scope": "region"})
+		r.reviveKey(k, "EnableKey", params{"Scope": "region"})
+		return
 	}
-	return r.write("EnableKey", params{"KeyId": k.id, "Scope": "region"})
+	r.write("EnableKey", params{"KeyId": k.id, "Scope": "region"})
 }
 
 func (r *simRegion) deleteMaterial(k *simKey) {
