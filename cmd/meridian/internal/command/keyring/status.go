@@ -34,8 +34,11 @@ func newStatusCommand() *cobra.Command {
 		Use:   "status",
 		Short: "Show who opens the keyring, or a destroyed key",
 		Long: `Shows the current and former holders of the keyring, each node's key, and a running
-rotation. A holder cannot open key material that was destroyed before its time
-in the column ERASED UNTIL, in any log, snapshot or backup.
+rotation.
+
+The column ERASED UNTIL shows a time for each holder. If a key was destroyed before
+that time, the holder cannot decrypt the key's material, even from an old log,
+snapshot or backup.
 
 With --key, shows which holders can still open a destroyed key, and what to do
 until none can. That covers only this region, so the command also names the other

@@ -96,7 +96,8 @@ keep working until that expires. If it cannot, the import fails unless you pass
 		}
 		view, err := s.ImportAuthority(ctx, ca, dryRun)
 		if view.BridgeEnd != "" {
-			s.WarnAlways("clients that trust only a replaced root CA work until %s. %s",
+			s.WarnAlways("clients that have only the old root CA keep working until %s. If the old CA's key was "+
+				"stolen, they also trust the thief until you replace that CA in their settings. %s",
 				cliout.FormatDate(view.BridgeEnd), target.NewRootAdvice)
 		}
 		return printReissued(s, err, view,
