@@ -23,7 +23,7 @@ func (v *APICommand) OtherRegion(ctx context.Context, s *Session, id string) (*S
 
 // OtherRegionAsCaller is like OtherRegion, but always signs as s does.
 func (v *APICommand) OtherRegionAsCaller(ctx context.Context, s *Session, id string) (*Session, error) {
-	t, err := v.resolver(s.In).Other(ctx, s.Target, id, target.AsCaller)
+	t, err := v.resolver(s.In).Other(ctx, s.Target, id, target.AsSameCaller)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
 	"meridian/cluster/protocol"
+	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
@@ -38,6 +40,9 @@ func loadAudit(ctx context.Context, f *frame) auditPage {
 	// The console's own reads and another region's periodic calls would fill the page, unless the search asks for them.
 	showRoutine := f.Param("own") != "" || f.Param("user") != "" || f.Param("action") != "" || f.Param("subject") != ""
 	omit := func(r *kms.AuditRecord) bool {
+		if f.Param("outcome") == auditsearch.OutcomeRejected { // The API reports a passed dry run as an error.
+			return r.Outcome == protocol.CodeDryRunOperationError && f.Param("own") == ""
+		}
 		return !showRoutine && (isOwnCall(f, r) && isSuccessfulRead(r) || isSuccessfulSync(r))
 	}
 	page.Rows = newResult(f.session.SearchAudit(query, f.session.Warn).ReadNewest(ctx, auditLimits, omit))
@@ -75,8 +80,26 @@ func (page auditPage) query(ctx context.Context, f *frame) (q kms.AuditQuery, _ 
 	if q.Until != "" && q.Until <= q.Since {
 		return q, clierr.UsageError("Until (%s) must be later than Since (%s)", until, page.Since)
 	}
-	q.KeyID, err = f.session.NativeKeyRef(ctx, withAliasPrefix(f.Param("key")))
+	q.KeyID, err = findKey(ctx, f.session, f.Param("key"))
 	return q, err
+}
+
+// shortKeyID matches the start of a key id, as the table shows it or longer.
+var shortKeyID = regexp.MustCompile(`^[0-9a-f]{8}[0-9a-f-]{0,27}…?$`)
+
+// findKey returns the key that the search form names.
+func findKey(ctx context.Context, s *cli.Session, text string) (string, error) {
+	if shortKeyID.MatchString(text) {
+		text = strings.TrimSuffix(text, "…")
+		found, err := s.SearchKeys(ctx, kms.KeyQuery{Text: text, PreferExact: true, PageNumber: 1, PageSize: 1})
+		if err != nil {
+			return "", err
+		}
+		if found.Total == 1 {
+			return found.Keys[0].ID, nil
+		}
+	}
+	return s.NativeKeyRef(ctx, withAliasPrefix(text))
 }
 
 // parseBound converts the text of a time field for the API. It returns "" for an empty field.
@@ -129,4 +152,6 @@ func (page auditPage) IsCutShort() bool {
 // IsDenied reports whether the record's call lacked a permission or failed authentication.
 func (auditPage) IsDenied(r kms.AuditRecord) bool { return isDenied(r) }
 
-func isDenied(r kms.AuditRecord) bool { return kms.IsDenial(r.Outcome) }
+func isDenied(r kms.AuditRecord) bool {
+	return kms.IsDenial(r.Outcome) || r.Outcome == auditsearch.OutcomeProbeDenied
+}

@@ -36,9 +36,10 @@ type frame struct {
 	Failure *failure // set if the page as a whole cannot be shown
 	shell            // makes the commands for Region
 
-	status   int
-	session  *cli.Session // calls Region; nil outside inRegion
-	warnings bytes.Buffer // the session's warnings, one on each line
+	status    int
+	isRefresh bool         // the script asks for the page, and not the user
+	session   *cli.Session // calls Region; nil outside inRegion
+	warnings  bytes.Buffer // the session's warnings, one on each line
 }
 
 // document is the data of the template "layout".
@@ -55,6 +56,7 @@ func pageHandler[Body any](c *Console, name string, load func(context.Context, *
 		ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
 		defer cancel()
 		f := c.newFrame(name, r.URL)
+		f.isRefresh = r.Header.Get(refreshHeader) != ""
 		data := document[Body]{frame: f}
 		if f.Failure == nil {
 			data.Body = load(ctx, f)
@@ -97,7 +99,7 @@ func (c *Console) newFrame(page string, u *url.URL) *frame {
 			f.Region = c.regions[at]
 		}
 	}
-	f.shell = shell{flags: f.Region.Flags, menus: new(int)}
+	f.shell = shell{flags: f.Region.Flags, regions: c.regions, menus: new(int)}
 	return f
 }
 
@@ -163,6 +165,13 @@ func link(page string, base url.Values, params []string) string {
 		}
 	}
 	return page + "?" + query.Encode()
+}
+
+// InRegion returns the URL of the current section in another region. A list keeps its search, from the first page.
+func (f *frame) InRegion(id string) string {
+	return link(f.Section, f.Query, []string{
+		"region", id, "page", "", "before", "", "now", "", "id", "", "name", "", "time", "",
+	})
 }
 
 // RegionalSections lists the entries of the navigation whose pages show one region.

@@ -27,6 +27,7 @@ type keyPage struct {
 	Versions     result[[]keyVersion]
 	Pager        pager // of Versions
 	Replicas     result[[]kms.ReplicaRow]
+	Pair         []string // the regions of the pair, if the key is paired
 	Users        result[kms.KeyUsers]
 	Policy       result[lintedPolicy]
 }
@@ -66,8 +67,25 @@ func loadKey(ctx context.Context, f *frame) (page keyPage) {
 		page.Chart = drawUsage(usage, time.Now())
 		page.addLastUses(usage)
 	}
+	if k.Pairing.IsPaired() {
+		page.Pair = append(s.PartnerIDs(ctx), k.Region)
+	}
 	f.Title = keyName(page.Key)
+	if name := withoutARN(f.Param("id")); kms.IsAliasRef(name) {
+		f.Title = name
+	}
 	return page
+}
+
+// Role names the part of a region that has the key. The regions of a pair have their own words.
+func (page keyPage) Role(row kms.ReplicaRow) string {
+	switch {
+	case !slices.Contains(page.Pair, row.Region):
+		return row.Role
+	case row.Region == page.Key.Pairing.Home:
+		return "home"
+	}
+	return "paired"
 }
 
 func (page *keyPage) loadAliases(ctx context.Context, s *cli.Session, id string) {

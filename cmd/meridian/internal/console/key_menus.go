@@ -1,6 +1,8 @@
 package console
 
 import (
+	"slices"
+
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/kms"
@@ -17,49 +19,69 @@ func (s shell) KeyMenu(k kms.Key) menu {
 	var calls []call
 	switch k.State {
 	case protocol.StatePendingDeletion:
-		return s.menu(keyName(k), s.stateChange(k, newCall("Cancel the deletion", "key undelete", k.ID))...)
+		return s.menu(keyName(k), stateChange(k, newCall("Cancel the deletion", "key undelete", k.ID))...)
 	case protocol.StatePendingImport:
-		calls = []call{newCall("Import the key material", "key import", k.ID).with("--in", "FILE")}
+		calls = inHome(k.Pairing, newCall("Import the key material", "key import", k.ID).with("--in", "FILE"))
 	case protocol.StateDisabled:
-		calls = s.stateChange(k, newCall("Enable", "key enable", k.ID))
+		calls = stateChange(k, newCall("Enable", "key enable", k.ID))
+		if k.IsShared() && k.MultiRegion.LastOrder == "delete" { // only this copy has been undeleted
+			calls = stateChange(k, newCall("Cancel the deletion", "key undelete", k.ID))
+		}
 	default:
-		calls = s.stateChange(k, newCall("Disable", "key disable", k.ID))
+		calls = stateChange(k, newCall("Disable", "key disable", k.ID))
 	}
-	calls = append(calls, newCall("Change the description", "key update", k.ID).with("--description", k.Description))
+	changes := []call{newCall("Change the description", "key update", k.ID).with("--description", k.Description)}
 	if k.DeletionProtection == "Enabled" {
-		calls = append(calls, newCall("Remove the deletion protection", "key protect", k.ID).with("--off"))
+		changes = append(changes, newCall("Remove the deletion protection", "key protect", k.ID).with("--off"))
 	} else {
-		calls = append(calls, newCall("Protect from deletion", "key protect", k.ID))
-		calls = append(calls, s.stateChange(k, newCall("Schedule the deletion", "key delete", k.ID))...)
+		changes = append(changes, newCall("Protect from deletion", "key protect", k.ID))
+	}
+	calls = append(calls, inHome(k.Pairing, changes...)...)
+	if k.DeletionProtection != "Enabled" {
+		calls = append(calls, stateChange(k, newCall("Schedule the deletion", "key delete", k.ID))...)
 	}
 	return s.menu(keyName(k), calls...)
 }
 
 // stateChange returns the forms of a change of state that a key allows. A replicated key changes either in one region
-// or, through its primary region, in all of them.
-func (s shell) stateChange(k kms.Key, change call) (calls []call) {
-	if !k.IsShared() {
+// or, through its primary region, in all of them. A change is undone in the scope in which it was made.
+func stateChange(k kms.Key, change call) []call {
+	isDisable := change.subcommand == "key disable"
+	if !k.IsShared() && isDisable {
 		return []call{change}
+	} else if !k.IsShared() {
+		return inHome(k.Pairing, change)
 	}
 	regions := k.MultiRegion
-	undoesOrder := change.subcommand == "key enable" && regions.LastOrder == "disable" ||
-		change.subcommand == "key undelete" && regions.LastOrder == "delete"
-	deletesPrimary := change.subcommand == "key delete" && isPrimary(k)
-	if !undoesOrder && !deletesPrimary {
-		here := change.with("--here")
-		here.label += " in this region"
-		calls = append(calls, here)
+	here := []call{change.labeled(" in this region").with("--here")}
+	var everywhere []call
+	if regions.Primary != "" {
+		everywhere = []call{change.labeled(" in all its regions").with("--everywhere")}
+		everywhere[0].region = regions.Primary
 	}
-	everywhere := change.with("--everywhere")
-	everywhere.label += " in all its regions"
-	switch {
-	case isPrimary(k):
-		calls = append(calls, everywhere)
-	case regions.Primary != "" && s.canChangeRegion():
-		everywhere.region = regions.Primary
-		calls = append(calls, everywhere)
+	switch change.subcommand {
+	case "key enable":
+		if regions.IsBlocked() {
+			return everywhere
+		}
+		return here
+	case "key undelete":
+		if regions.LastOrder == "delete" {
+			return everywhere
+		}
+		return here
+	case "key delete":
+		if isPrimary(k) {
+			return everywhere
+		}
 	}
-	return calls
+	if isDisable && k.Pairing.IsPaired() { // this form also works while the home is down
+		here = append(here, change.labeled(" in both regions of its pair"))
+		if len(regions.Regions) == 2 {
+			return here
+		}
+	}
+	return append(here, everywhere...)
 }
 
 func stateAllows(k kms.Key, action string) bool { return !protocol.StateForbids(k.State, action) }
@@ -84,7 +106,8 @@ func (s shell) VersionsMenu(k kms.Key) menu {
 	case k.Origin == cli.OriginExternal && k.DeletionProtection != "Enabled":
 		calls = append(calls, newCall("Delete the imported material", "key delete-material", k.ID))
 	case k.Origin == cli.OriginExternal: // it cannot rotate
-	case isPrimary(k) && stateAllows(k, protocol.ActionCreateKeyVersion) && crypto.AlgorithmOf(k.Spec).CanRotate():
+	case !isPrimary(k) && !k.Pairing.IsPaired(): // a replica gets its versions from the primary region
+	case stateAllows(k, protocol.ActionCreateKeyVersion) && crypto.AlgorithmOf(k.Spec).CanRotate():
 		calls = append(calls, newCall("Add a version now", "key rotate", k.ID))
 		if crypto.AlgorithmOf(k.Spec).CanAutoRotate() {
 			calls = append(calls, newCall("Rotate automatically", "key rotate", k.ID).with("--every", "90d"))
@@ -93,20 +116,24 @@ func (s shell) VersionsMenu(k kms.Key) menu {
 			calls = append(calls, newCall("Stop rotating automatically", "key rotate", k.ID).with("--off"))
 		}
 	}
-	return s.menu("versions", calls...)
+	return s.menu("versions", inHome(k.Pairing, calls...)...)
 }
 
 // AliasesMenu has the commands that change a key's aliases.
 func (s shell) AliasesMenu(k kms.Key) menu {
 	var calls []call
 	if stateAllows(k, protocol.ActionCreateAlias) {
-		calls = append(calls, newCall("Add an alias", "alias create", "alias/NAME", k.ID))
+		calls = inHome(k.Pairing, newCall("Add an alias", "alias create", "alias/NAME", k.ID))
 	}
 	for _, alias := range k.Aliases {
-		calls = append(calls,
+		changes := []call{
 			newCall("Point "+alias+" to another key", "alias retarget", alias, "KEY"),
 			newCall("Delete "+alias, "alias delete", alias),
-		)
+		}
+		if alias != protocol.FirstAlias { // each region has its own
+			changes = inHome(k.Pairing, changes...)
+		}
+		calls = append(calls, changes...)
 	}
 	return s.menu("aliases", calls...)
 }
@@ -120,11 +147,11 @@ func (s shell) TagsMenu(k kms.Key, tags []kms.Tag) menu {
 	for _, tag := range tags {
 		calls = append(calls, newCall("Remove "+tag.Name, "key tag", k.ID).with("--remove", tag.Name))
 	}
-	return s.menu("tags", calls...)
+	return s.menu("tags", inHome(k.Pairing, calls...)...)
 }
 
-// ReplicasMenu has the commands that change a key's regions.
-func (s shell) ReplicasMenu(k kms.Key) menu {
+// ReplicasMenu has the commands that change a key's regions. pair has the regions of a paired key's pair.
+func (s shell) ReplicasMenu(k kms.Key, pair []string) menu {
 	regions := k.MultiRegion
 	if !isPrimary(k) && k.Pairing.IsPaired() { // the overview has the commands of the pair
 		return menu{}
@@ -143,7 +170,7 @@ func (s shell) ReplicasMenu(k kms.Key) menu {
 	}
 	if regions != nil {
 		for _, region := range regions.Regions {
-			if region != k.Region {
+			if region != k.Region && !slices.Contains(pair, region) {
 				calls = append(calls, newCall("Remove the replica in "+region, "key replica remove", k.ID, region))
 			}
 		}
@@ -169,9 +196,10 @@ func (s shell) KeyAccessMenu(k kms.Key) menu {
 		create.label = "Create a user who may derive shared secrets with this key"
 		allow = "key-agreement"
 	}
-	return s.menu("access to the key",
-		create.with("--key", k.ID, "--allow", allow).intoSecret("USER.env"),
-		newCall("Save the key's policy", "key policy get", k.ID).into("policy.json"),
+	calls := inHome(k.Pairing,
+		newCall("Save the key's policy", "key policy get", k.ID).with("--out", "policy.json"),
 		newCall("Store the edited policy", "key policy put", k.ID).with("--in", "policy.json"),
 	)
+	create = create.with("--key", k.ID, "--allow", allow, "--out", "USER.env")
+	return s.menu("access to the key", append([]call{create}, calls...)...)
 }

@@ -62,11 +62,11 @@ func (s shell) PairMenu(pair *regionstatus.Pair) menu {
 		handOver := newCall("Hand over to "+pair.Partner+", which FILE describes", "region handover", "FILE")
 		calls = append(calls, handOver.with("--to", pair.Partner))
 	}
-	if pair.State != protocol.PairSurvivor {
+	if !pair.Ready && pair.State != protocol.PairSurvivor {
 		takeOver := newCall("Take over because "+pair.Partner+" is lost", "region takeover")
 		calls = append(calls, takeOver.with("--lost", pair.Partner))
 	}
-	if !pair.RejectsUsers() { // such a region is the one that has to be brought back
+	if !pair.Ready && !pair.RejectsUsers() { // such a region is the one that has to be brought back
 		calls = append(calls, newCall("Bring back "+pair.Partner+", which FILE describes", "region rejoin", "FILE"))
 	}
 	return s.menu("the pair", append(calls, newCall("End the pair", "region unpair", pair.Partner))...)
@@ -78,7 +78,9 @@ func (s shell) LinksMenu(trust *kms.Trust) menu {
 		newCall("Link with the region that FILE describes", "region trust", "FILE").with("--both", "--replicas", "--create-user"),
 	}
 	for _, other := range cmp.Or(trust, new(kms.Trust)).Trusted {
-		calls = append(calls, newCall("Stop trusting "+other.ID, "region untrust", other.ID))
+		if other.ID != trust.Partner { // the pair has to end first
+			calls = append(calls, newCall("Stop trusting "+other.ID, "region untrust", other.ID))
+		}
 	}
 	return s.menu("links", calls...)
 }
@@ -87,43 +89,45 @@ func (s shell) LinksMenu(trust *kms.Trust) menu {
 func (s shell) UsersMenu() menu {
 	return s.menu("users",
 		newCall("Create a user for an application", "user create", "USER").
-			with("--key", "alias/NAME", "--allow", "encrypt,decrypt").intoSecret("USER.env"),
+			with("--key", "alias/NAME", "--allow", "encrypt,decrypt", "--out", "USER.env"),
 		newCall("Create a user for the console", "user create", "USER").
-			with("--policy", "MeridianViewerAccess").intoSecret("USER.env"),
+			with("--policy", "MeridianViewerAccess", "--out", "USER.env"),
 	)
 }
 
-// UserMenu has the commands that change a user, its access keys, its trusts and its policies.
+// UserMenu has the commands that change a user, its access keys, its trusts and its policies. Either region of a pair
+// can disable and end sessions, so those commands also work while the home is down.
 func (s shell) UserMenu(u kms.UserAccess) menu {
-	calls := []call{newCall("Create an access key", "ak create", u.Name).intoSecret(u.Name + ".next.env")}
+	var calls []call
+	addInHome := func(changes ...call) { calls = append(calls, inHome(u.Pairing, changes...)...) }
+	addInHome(newCall("Create an access key", "ak create", u.Name).with("--out", u.Name+".next.env"))
 	for _, k := range u.AccessKeys {
 		if k.Status == "Active" {
 			calls = append(calls, newCall("Disable the access key "+k.ID, "ak disable", k.ID).with("--user", u.Name))
 		} else {
-			calls = append(calls,
+			addInHome(
 				newCall("Enable the access key "+k.ID, "ak enable", k.ID).with("--user", u.Name),
 				newCall("Delete the access key "+k.ID, "ak delete", k.ID).with("--user", u.Name),
 			)
 		}
 	}
-	calls = append(calls,
-		newCall("Trust a workload", "user trust add", u.Name).with("--issuer", "NAME", "--subject", "SUBJECT"))
+	addInHome(newCall("Trust a workload", "user trust add", u.Name).with("--issuer", "NAME", "--subject", "SUBJECT"))
 	for _, subject := range u.TrustedSubjects {
-		calls = append(calls, newCall("Stop trusting "+subject, "user trust remove", u.Name).with("--subject", subject))
+		addInHome(newCall("Stop trusting "+subject, "user trust remove", u.Name).with("--subject", subject))
 	}
 	if len(u.TrustedSubjects) > 0 {
 		calls = append(calls, newCall("End the sessions of its workloads", "user end-sessions", u.Name))
 	}
-	calls = append(calls, newCall("Attach a policy", "policy attach", "POLICY", u.Name))
+	addInHome(newCall("Attach a policy", "policy attach", "POLICY", u.Name))
 	for _, p := range u.Policies {
-		calls = append(calls, newCall("Detach "+p.Name, "policy detach", p.Name, u.Name))
+		addInHome(newCall("Detach "+p.Name, "policy detach", p.Name, u.Name))
 	}
 	if u.Status == "Active" {
 		calls = append(calls, newCall("Disable the user", "user disable", u.Name))
 	} else {
-		calls = append(calls, newCall("Enable the user", "user enable", u.Name))
+		addInHome(newCall("Enable the user", "user enable", u.Name))
 	}
-	calls = append(calls,
+	addInHome(
 		newCall("Limit its symmetric calls per second", "user limit", u.Name).with("--symmetric", "NUMBER"),
 		newCall("Delete the user", "user delete", u.Name),
 	)
@@ -138,16 +142,17 @@ func (s shell) PoliciesMenu() menu {
 	)
 }
 
-// PolicyMenu has the commands that change a policy.
+// PolicyMenu has the commands that change a custom policy. The user's menu attaches policies, in the user's home.
 func (s shell) PolicyMenu(p kms.PolicySummary) menu {
-	attach := newCall("Attach it to a user", "policy attach", p.Name, "USER")
 	if p.Type == kms.PolicyTypeSystem {
-		return s.menu(p.Name, attach)
+		return menu{}
 	}
-	return s.menu(p.Name,
+	calls := []call{
 		newCall("Save the document", "policy get", p.Name).into("policy.json"),
 		newCall("Store the edited document", "policy put", p.Name).with("--in", "policy.json"),
-		attach,
-		newCall("Delete the policy", "policy delete", p.Name),
-	)
+	}
+	if p.Users == 0 {
+		calls = append(calls, newCall("Delete the policy", "policy delete", p.Name))
+	}
+	return s.menu(p.Name, inHome(p.Pairing, calls...)...)
 }

@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"meridian/cluster/protocol"
@@ -13,6 +14,9 @@ import (
 
 // certificateWarning is how long before its expiry a certificate is highlighted.
 const certificateWarning = 14 * 24 * time.Hour
+
+// denialPause is how long refreshes do not repeat a denied call, because each adds a record to the audit log.
+const denialPause = 2 * time.Minute
 
 // overview is the body of the first page.
 type overview struct {
@@ -45,11 +49,26 @@ type regionReport struct {
 // overviewLoader returns the loader of the overview. Its calls may outlast a page, and end with lifetime.
 func (c *Console) overviewLoader(lifetime context.Context) func(context.Context, *frame) overview {
 	pollers := make([]poller, len(c.regions))
+	var retryAt atomic.Int64 // Unix nanoseconds; each change makes all regions repeat their denied calls
 	for i, region := range c.regions {
+		var last regionReport
+		var lastRetryAt int64
 		pollers[i].wait = c.regionWait
-		pollers[i].fetch = func() regionReport { return fetchReport(lifetime, region) }
+		pollers[i].fetch = func() regionReport {
+			if at := retryAt.Load(); at != lastRetryAt {
+				last = regionReport{}
+				lastRetryAt = at
+			}
+			last = fetchReport(lifetime, region, last)
+			return last
+		}
 	}
-	return func(ctx context.Context, f *frame) overview { return loadOverview(ctx, f, pollers) }
+	return func(ctx context.Context, f *frame) overview {
+		if now := time.Now(); !f.isRefresh || now.UnixNano() > retryAt.Load() {
+			retryAt.Store(now.Add(denialPause).UnixNano())
+		}
+		return loadOverview(ctx, f, pollers)
+	}
 }
 
 func loadOverview(ctx context.Context, f *frame, pollers []poller) overview {
@@ -97,23 +116,16 @@ func describePartners(regions []regionOverview) []regionOverview {
 	return regions
 }
 
-// RefreshSeconds returns the refresh interval. It is short while a report is missing. It is long if a permission is
-// missing, because each refresh adds the same denied calls to the audit log.
+// RefreshSeconds returns the refresh interval. It is short while a report is missing.
 func (page overview) RefreshSeconds() int {
 	if slices.ContainsFunc(page.Regions, regionOverview.IsAwaited) {
 		return 2
 	}
-	for _, r := range page.Regions {
-		for _, f := range []*failure{r.StatusFailure, r.Holders.Failure, r.Trust.Failure} {
-			if r.Err == nil && f != nil && (f.Denied || f.Rejected) {
-				return 120
-			}
-		}
-	}
 	return 10
 }
 
-func fetchReport(ctx context.Context, region Region) (r regionReport) {
+// fetchReport calls a region. It does not repeat the calls that were denied in the report last.
+func fetchReport(ctx context.Context, region Region, last regionReport) (r regionReport) {
 	if region.Err != nil {
 		r.StatusFailure = newFailure(region.Err)
 		return r
@@ -122,23 +134,30 @@ func fetchReport(ctx context.Context, region Region) (r regionReport) {
 	defer cancel()
 	s := region.Session
 	concurrently(
-		func() { r.loadStatus(ctx, s) },
-		func() { r.Holders = newResult(fetchHolders(ctx, s)) },
-		func() { r.Trust = newResult(s.Trust(ctx)) },
+		func() { r.loadStatus(ctx, s, last.StatusFailure) },
+		func() {
+			r.Holders = unlessDenied(last.Holders.Failure, func() ([]protocol.KeyHolder, error) { return fetchHolders(ctx, s) })
+		},
+		func() { r.Trust = unlessDenied(last.Trust.Failure, func() (*kms.Trust, error) { return s.Trust(ctx) }) },
 	)
 	return r
 }
 
+// unlessDenied returns the result of fetch, or else its last failure if that was a denial.
+func unlessDenied[T any](last *failure, fetch func() (T, error)) result[T] {
+	if last != nil && (last.Denied || last.Rejected) {
+		return result[T]{Failure: last}
+	}
+	return newResult(fetch())
+}
+
 // loadStatus asks the API. A region without a quorum cannot authorize a user, so after an error it uses the sources of
 // `meridian status`. If the permission is missing, it only probes the endpoints.
-func (r *regionReport) loadStatus(ctx context.Context, s *cli.Session) {
-	var err error
-	r.Status, err = regionstatus.Describe(ctx, s)
-	if err == nil {
-		return
-	}
-	r.StatusFailure = newFailure(err)
-	if r.StatusFailure.Rejected {
+func (r *regionReport) loadStatus(ctx context.Context, s *cli.Session, last *failure) {
+	described := unlessDenied(last, func() (regionstatus.Status, error) { return regionstatus.Describe(ctx, s) })
+	r.Status = described.Value
+	r.StatusFailure = described.Failure
+	if r.StatusFailure == nil || r.StatusFailure.Rejected {
 		return
 	}
 	target := regionstatus.NewTarget(s)

@@ -7,12 +7,14 @@ import (
 	"strings"
 
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // shell makes the commands that a page offers for one region.
 type shell struct {
-	flags []string // see Region.Flags
-	menus *int     // counts the menus of the page, to give each an id
+	flags   []string // see Region.Flags
+	regions []Region // all that the console shows
+	menus   *int     // counts the menus of the page, to give each an id
 }
 
 // menu is a button that shows the commands which change one thing.
@@ -34,9 +36,8 @@ type call struct {
 	subcommand string // such as "key disable"
 	args       []string
 	flags      []string
-	region     string // if set, it replaces the value of the shell's --region
-	output     string // a file that receives the output, if any
-	isSecret   bool   // the output contains a secret
+	region     string // the region to call, if it may differ from the page's
+	output     string // a file that receives the output, if any. A secret needs --out instead.
 }
 
 func newCall(label, subcommand string, args ...string) call {
@@ -55,21 +56,49 @@ func (c call) into(file string) call {
 	return c
 }
 
-// intoSecret redirects the output to a new file that only its owner can read. An existing file may hold the only copy
-// of another secret, so the shell does not overwrite it.
-func (c call) intoSecret(file string) call {
-	c.isSecret = true
-	return c.into(file)
+// labeled extends the label.
+func (c call) labeled(suffix string) call {
+	c.label += suffix
+	return c
 }
 
-// canChangeRegion reports whether a call may name another region.
-func (s shell) canChangeRegion() bool { return len(s.flags) > 0 && s.flags[0] == "--region" }
+// inHome sends changes of a paired key, user or policy to its home, which alone accepts them. It returns none while the
+// object has no home, as after a restore.
+func inHome(pairing *kms.Pairing, changes ...call) []call {
+	if !pairing.IsPaired() {
+		return changes
+	}
+	if pairing.Home == "" {
+		return nil
+	}
+	for i := range changes {
+		changes[i].region = pairing.Home
+	}
+	return changes
+}
+
+// in returns the shell for a region, and whether a command can name that region. An empty id means the shell's own.
+func (s shell) in(id string) (shell, bool) {
+	at := slices.IndexFunc(s.regions, func(r Region) bool { return r.ID == id })
+	switch {
+	case id == "":
+	case at >= 0:
+		s.flags = s.regions[at].Flags
+	case len(s.flags) > 0 && s.flags[0] == "--region":
+		s.flags = slices.Concat([]string{"--region", id}, s.flags[2:])
+	default:
+		return s, false
+	}
+	return s, true
+}
 
 func (s shell) menu(subject string, calls ...call) menu {
 	*s.menus++
 	m := menu{ID: "commands-" + strconv.Itoa(*s.menus), Subject: subject}
 	for _, c := range calls {
-		m.Commands = append(m.Commands, command{Label: c.label, Line: s.line(c)})
+		if there, ok := s.in(c.region); ok {
+			m.Commands = append(m.Commands, command{Label: c.label, Line: there.line(c)})
+		}
 	}
 	return m
 }
@@ -77,9 +106,6 @@ func (s shell) menu(subject string, calls ...call) menu {
 // line returns the call as a shell command. The name of a user or policy may start with a hyphen, so such arguments
 // follow "--", where they cannot be taken for flags.
 func (s shell) line(c call) string {
-	if c.region != "" {
-		s.flags = slices.Concat([]string{"--region", c.region}, s.flags[2:])
-	}
 	words := slices.Concat(c.args, c.flags, s.flags)
 	if slices.ContainsFunc(c.args, func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
 		words = slices.Concat(c.flags, s.flags, []string{"--"}, c.args)
@@ -90,9 +116,6 @@ func (s shell) line(c call) string {
 	}
 	if c.output != "" {
 		line += " > " + quote(c.output)
-	}
-	if c.isSecret {
-		return "(umask 077; set -C; " + line + ")"
 	}
 	return line
 }

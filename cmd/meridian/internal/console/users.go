@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"meridian/cmd/meridian/internal/cli"
@@ -46,13 +47,46 @@ func loadUsers(ctx context.Context, f *frame) (page usersPage) {
 	s := f.session
 	firstSystemPolicy := kms.PolicyRef{Type: kms.PolicyTypeSystem}
 	concurrently(
-		func() { page.Users = newResult(s.DescribeUsers(ctx, f.Param("user"), usersPerPage)) },
+		func() { page.Users = newResult(fetchUsers(ctx, s, f.Param("user"))) },
 		func() { page.Custom = newResult(fetchCustomPolicies(ctx, s, f.Param("policy"))) },
 		func() {
 			page.System = newResult(s.ListPolicyPage(ctx, firstSystemPolicy, maxSystemPolicies))
 		},
 	)
 	return page
+}
+
+// fetchUsers fetches a page of users, from the first whose name starts with prefix. It ignores case unless a name
+// matches exactly, and returns an empty page if none matches.
+func fetchUsers(ctx context.Context, s *cli.Session, prefix string) (kms.UserPage, error) {
+	page, err := s.DescribeUsers(ctx, prefix, usersPerPage)
+	if err != nil || prefix == "" || len(page.Users) > 0 && strings.HasPrefix(page.Users[0].Name, prefix) {
+		return page, err
+	}
+	all, err := s.DescribeAllUsers(ctx)
+	at := slices.IndexFunc(all, func(u kms.UserAccess) bool { return hasPrefixFold(u.Name, prefix) })
+	if err != nil || at < 0 {
+		return kms.UserPage{}, err
+	}
+	return s.DescribeUsers(ctx, all[at].Name, usersPerPage)
+}
+
+// listCustomPolicies is like fetchUsers for custom policies.
+func listCustomPolicies(ctx context.Context, s *cli.Session, prefix string) (kms.PolicyPage, error) {
+	page, err := s.ListPolicyPage(ctx, kms.CustomPolicy(prefix), policiesPerPage)
+	if err != nil || prefix == "" || len(page.Policies) > 0 && strings.HasPrefix(page.Policies[0].Name, prefix) {
+		return page, err
+	}
+	all, err := kms.Collect(s.ListCustomPolicies(ctx))
+	at := slices.IndexFunc(all, func(p kms.PolicySummary) bool { return hasPrefixFold(p.Name, prefix) })
+	if err != nil || at < 0 {
+		return kms.PolicyPage{}, err
+	}
+	return s.ListPolicyPage(ctx, all[at].PolicyRef, policiesPerPage)
+}
+
+func hasPrefixFold(name, prefix string) bool {
+	return strings.HasPrefix(strings.ToLower(name), strings.ToLower(prefix))
 }
 
 // auditCallers returns the value with which an audit search finds a user's calls. It includes the access keys, because
@@ -67,7 +101,7 @@ func auditCallers(u kms.UserAccess) string {
 
 // fetchCustomPolicies fetches and lints one page of policies, starting at the name from.
 func fetchCustomPolicies(ctx context.Context, s *cli.Session, from string) (policyList, error) {
-	listed, err := s.ListPolicyPage(ctx, kms.CustomPolicy(from), policiesPerPage)
+	listed, err := listCustomPolicies(ctx, s, from)
 	if err != nil {
 		return policyList{}, err
 	}

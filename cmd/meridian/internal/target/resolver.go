@@ -32,6 +32,8 @@ const (
 	AsDestination RegionUse = iota
 	// AsCaller never replaces the identity that the flags name.
 	AsCaller
+	// AsSameCaller is like AsCaller, wherever the identity comes from.
+	AsSameCaller
 	// AsFailover does not call the command's own region, which may be down.
 	AsFailover
 )
@@ -91,7 +93,7 @@ func (r Resolver) Other(ctx context.Context, own *Target, id string, use RegionU
 		t, err = r.otherByID(ctx, own, id, use)
 	}
 	switch {
-	case t == nil || !r.hasKeyFlags():
+	case t == nil || !r.hasKeyFlags() || use == AsSameCaller:
 		return t, err
 	case errors.Is(err, ErrNoAccessKey), err == nil && use == AsCaller:
 		t.CopyCredentials(own)
@@ -143,7 +145,7 @@ func (r Resolver) otherInFile(ctx context.Context, own *Target, id string, use R
 		t.CAFile = cmp.Or(r.ca, t.CAFile)
 	}
 	lacksKey := t.AccessKeyID == "" && use != AsFailover && own.KeySource != "" && own.Login == nil
-	if lacksKey {
+	if lacksKey || use == AsSameCaller {
 		t.CopyCredentials(own)
 		return t, t.readCA()
 	}

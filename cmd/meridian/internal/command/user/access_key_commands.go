@@ -73,29 +73,39 @@ func withOptionalUserArg(
 func newAccessKeyCreateCommand(v *cli.APICommand) *cobra.Command {
 	var f accessKeyFlags
 	var dryRun bool
+	var out string
 	c := &cobra.Command{
 		Use:   "create [USER]",
 		Short: "Create an access key for a user or for yourself",
 		Long:  envFileHelp,
-		Example: `  (umask 077; set -C; meridian ak create payments-app > next.env)
-  (umask 077; set -C; meridian ak create payments-app --for 1h --min-signature v3 > job.env)`,
+		Example: `  meridian ak create payments-app --out next.env
+  meridian ak create payments-app --for 1h --min-signature v3 --out job.env`,
 	}
 	f.addTo(c)
+	addOutFlag(c, &out)
 	cli.AddDryRun(c, &dryRun)
 	return withOptionalUserArg(v, c, func(ctx context.Context, s *cli.Session, user string) error {
 		if err := f.check(ctx, s); err != nil {
 			return err
 		}
+		file, err := openOut(ctx, s, out)
+		if err != nil {
+			return err
+		}
+		defer file.unlock()
+		if err := file.checkEmpty(); err != nil {
+			return err
+		}
 		if skipsWrite(s, dryRun) {
 			return f.dryRunCreate(ctx, s, user)
 		}
-		return f.create(ctx, s, user)
+		return f.create(ctx, s, user, file)
 	})
 }
 
-// create creates an access key and prints its secret. If printing fails, it deletes the key again, because the secret
-// cannot be retrieved later.
-func (f *accessKeyFlags) create(ctx context.Context, s *cli.Session, user string) error {
+// create creates an access key and writes its secret to file, or prints it if file is nil. If that fails, it deletes
+// the key again, because the secret cannot be retrieved later.
+func (f *accessKeyFlags) create(ctx context.Context, s *cli.Session, user string, file *settingsFile) error {
 	region, err := s.ConnectionInfo(ctx)
 	if err != nil {
 		return err
@@ -115,7 +125,12 @@ func (f *accessKeyFlags) create(ctx context.Context, s *cli.Session, user string
 	} else if err != nil {
 		return err
 	}
-	if err = k.write(s); err == nil || s.Explain {
+	if file == nil {
+		err = k.write(s)
+	} else if err = file.write(k.writeEnvFile); err == nil {
+		return changeResult{Done: "created", User: user, AccessKey: k.ID}.report(s, "access key "+k.ID, false)
+	}
+	if err == nil || s.Explain {
 		return err
 	}
 	_, deleteErr := s.DeleteAccessKey(context.WithoutCancel(ctx), &kms.AccessKey{ID: k.ID, User: user})

@@ -13,7 +13,10 @@ import (
 	"regexp"
 	"syscall"
 
+	"github.com/spf13/cobra"
+
 	"meridian/cluster/base/outfile"
+	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/store/textfile"
 )
@@ -27,6 +30,29 @@ type settingsFile struct {
 	path    string
 	content []byte   // as it was before this command
 	lock    *os.File // the directory, so that no concurrent run fills the file meanwhile
+}
+
+func addOutFlag(c *cobra.Command, out *string) {
+	c.Flags().StringVar(out, "out", "", "write the settings to this `FILE`, with mode 0600; it is never overwritten")
+}
+
+// openOut opens the file that --out names. It returns nil if the settings go to stdout. The caller calls unlock.
+func openOut(ctx context.Context, s *cli.Session, out string) (*settingsFile, error) {
+	if out == "" || out == "-" || s.Explain {
+		return nil, nil
+	}
+	file, err := openSettingsFile(ctx, out)
+	if err != nil {
+		return nil, clierr.UsageError("--out: %w", err)
+	}
+	return file, nil
+}
+
+// unlock releases the directory. f may be nil.
+func (f *settingsFile) unlock() {
+	if f != nil {
+		f.lock.Close()
+	}
 }
 
 // openSettingsFile locks the directory of a file, and reads the file if it exists. The caller closes the lock.

@@ -22,6 +22,13 @@ function isBusy() {
   return document.querySelector(':popover-open') !== null || !getSelection().isCollapsed;
 }
 
+// stateOf returns the overview's text without its numbers, because lags and ages change all the time.
+function stateOf(page) {
+  return page.getElementById('live')?.textContent.replace(/\d+/g, '');
+}
+
+let shownState = stateOf(document);
+
 // identify names a control by its region and its label, which stay the same when warnings come and go.
 function identify(element) {
   return `${element.closest('section')?.ariaLabel} ${element.ariaLabel ?? element.textContent}`;
@@ -30,8 +37,13 @@ function identify(element) {
 // The control that had the focus and is missing from the overview, for example while its region is slow.
 let lostFocus = null;
 
-// replaceOverview shows the content of a new copy of the page, and keeps the keyboard focus in its place.
+// replaceOverview shows the content of a new copy of the page, and keeps the keyboard focus in its place. It
+// interrupts the user only for a changed state.
 function replaceOverview(page) {
+  if (isBusy() && stateOf(page) === shownState) {
+    return;
+  }
+  shownState = stateOf(page);
   const live = document.getElementById('live');
   const focusable = () => [...live.querySelectorAll('a, button, [tabindex]')];
   let focused = document.activeElement === document.body ? lostFocus : null;
@@ -67,7 +79,7 @@ async function refreshOverview(checkbox) {
       showEnd(checkbox, text);
     } else if (!response.ok) {
       throw new Error(`status ${response.status}`);
-    } else if (checkbox.checked && !isBusy()) {
+    } else if (checkbox.checked) {
       replaceOverview(new DOMParser().parseFromString(text, 'text/html'));
     }
     stale.hidden = true;
@@ -78,20 +90,32 @@ async function refreshOverview(checkbox) {
   waiting.hidden = true;
 }
 
-// keepRefreshing makes no calls while the tab is hidden, because each call is a record in the audit log.
-function keepRefreshing(checkbox) {
+// keepRefreshing makes no calls while the tab is hidden, because each call is a record in the audit log. The time
+// that the last refresh took counts toward the interval.
+function keepRefreshing(checkbox, elapsed = 0) {
   setTimeout(async () => {
-    if (checkbox.checked && !document.hidden && !isBusy()) {
+    const start = performance.now();
+    if (checkbox.checked && !document.hidden) {
       await refreshOverview(checkbox);
     }
-    keepRefreshing(checkbox);
-  }, 1000 * document.getElementById('live').dataset.refreshSeconds);
+    keepRefreshing(checkbox, performance.now() - start);
+  }, Math.max(2000, 1000 * document.getElementById('live').dataset.refreshSeconds - elapsed));
 }
 
 document.addEventListener('click', (event) => {
   const button = event.target.closest('[data-copy]');
   if (button) {
     copyCommand(button);
+  }
+});
+
+// The Tab key stays within an open box of commands.
+document.addEventListener('keydown', (event) => {
+  const buttons = [...document.querySelectorAll(':popover-open button')];
+  if (event.key === 'Tab' && buttons.length > 0) {
+    event.preventDefault();
+    const at = buttons.indexOf(document.activeElement);
+    buttons.at(event.shiftKey ? Math.max(at, 0) - 1 : (at + 1) % buttons.length).focus();
   }
 });
 
