@@ -88,7 +88,35 @@ test('keys are found by alias, description, tag and state', async () => {
   await root.follow('team=payments');
   await root.shows('3 found');
   await root.follow('cn-local-2');
+  assert.equal(await root.page.getByLabel('Tag value').inputValue(), 'payments');
+  await root.follow('Clear');
   await root.shows(/alias\/payments.*never in this region/);
+});
+
+test('the key list and the search forms are readable at every width', async () => {
+  world.run('key tag alias/releases environment=production cost-center=payments-europe');
+  const { page } = root;
+  const original = page.viewportSize();
+  for (const width of [375, 600, 740, 768, 900, 1024, 1089, 1280]) {
+    await page.setViewportSize({ width, height: 800 });
+    await root.goto('keys');
+    await root.photograph(`keys-${width}`, { fullPage: true });
+    const faults = await page.evaluate(() => {
+      const select = (selector, isFaulty) => [...document.querySelectorAll(selector)].filter(isFaulty);
+      const brokenTags = select('.chip', (chip) => chip.offsetHeight > 30);
+      const cutOff = select('html, .scroll', (box) => box.scrollWidth > box.clientWidth);
+      return [...brokenTags, ...cutOff].map((element) => element.outerHTML.slice(0, 120));
+    });
+    assert.deepEqual(faults, [], `the key list at ${width} pixels`);
+    await root.goto('audit');
+    await root.photograph(`audit-${width}`);
+    const clipped = await page.locator('input[placeholder]').evaluateAll((inputs) => {
+      inputs.forEach((input) => (input.value = input.placeholder));
+      return inputs.filter((input) => input.scrollWidth > input.clientWidth).map((input) => input.value);
+    });
+    assert.deepEqual(clipped, [], `the placeholders at ${width} pixels`);
+  }
+  await page.setViewportSize(original);
 });
 
 test('a key shows its versions, replicas, users and uses', async () => {
@@ -99,6 +127,9 @@ test('a key shows its versions, replicas, users and uses', async () => {
   assert.doesNotMatch(await root.text(), /uploads/);
   assert.ok((await root.page.locator('.chart rect').count()) >= 2);
   await root.inspect('key');
+  await root.goto('keys?alias=payments');
+  await root.follow(/alias\/payments/);
+  assert.equal(await root.page.locator('h1').textContent(), 'alias/payments'); // its first alias is alias/cards
   await root.goto('key?id=alias/partner-bank');
   await root.shows('Pending import', 'The key has no material', 'only in this region');
 });
@@ -129,6 +160,13 @@ test('a denied call links to its explanation', async () => {
   await root.follow('Why?');
   await root.shows(world.deniedRequest, 'statement 1 of policy uploads: it applies to other resources');
   await root.inspect('request');
+  await root.goto(`audit?key=${world.json('key describe alias/payments').key_id.slice(0, 8)}…`);
+  await root.shows('checkout 127.0.0.1 BatchEncrypt alias/payments OK');
+  world.run('encrypt alias/payments hello --dry-run');
+  await root.goto('audit?key=payments&action=Encrypt');
+  await root.shows('OK dry run');
+  await root.search({ Outcome: 'Denied or failed' });
+  assert.doesNotMatch(await root.text(), /OK dry run/);
   await root.goto('audit?since=2h&until=1h');
   await root.shows('No call matches');
 });
@@ -177,6 +215,10 @@ test('a command is copied with the keyboard alone, and does what its label says'
   await tabTo('Copy: Disable in this region');
   await page.keyboard.press('Enter');
   await page.getByText('Copied').waitFor();
+  for (let presses = 0; presses < 20; presses++) {
+    await page.keyboard.press('Tab');
+    assert.equal(await page.locator(':popover-open :focus').count(), 1, 'the Tab key leaves the box');
+  }
   await page.keyboard.press('Escape');
   assert.equal(await page.locator(':popover-open').count(), 0);
   world.paste(`${await page.evaluate(() => navigator.clipboard.readText())} --yes --reason test`);
@@ -239,7 +281,7 @@ test('markup stays text, and shell syntax stays one word', async () => {
   await root.goto('users');
   const createAccessKey = await root.command('Create an access key'); // of the user -dash, who is listed first
   world.paste(createAccessKey);
-  assert.throws(() => world.paste(createAccessKey), /cannot overwrite/);
+  assert.throws(() => world.paste(createAccessKey), /may hold the only copy of a secret/);
   assert.equal(JSON.parse(world.run('ak list --output json -- -dash')).access_keys.length, 2);
   assert.equal(fs.statSync(path.join(world.dir, '-dash.next.env')).mode & 0o777, 0o600);
 });
@@ -303,6 +345,7 @@ test('without access to the partner, a ready pair and a lost partner look differ
     assert.equal(await tab.page.locator('#live .bad, #live .link.troubled').count(), 0, await tab.text());
   }
   await both.inspect('pair-ready');
+  assert.equal(await both.page.locator('#live').getAttribute('data-refresh-seconds'), '10');
 
   process.kill(partner.nodes[0].pid, 'SIGKILL');
   pair.run('region takeover --lost cn-local-2 --yes --reason test');
@@ -312,11 +355,28 @@ test('without access to the partner, a ready pair and a lost partner look differ
   await Promise.all([both.page.close(), one.page.close()]);
 });
 
+test('selected text and an open box do not hide a changed state', async () => {
+  const { page } = viewer;
+  const interruptions = {
+    'selected text': () => page.locator('td.muted.nowrap').first().dblclick({ position: { x: 8, y: 18 } }),
+    'an open box': () => page.getByRole('button', { name: 'Commands for backups' }).click(),
+  };
+  for (const [i, [name, interrupt]] of Object.entries(interruptions).entries()) {
+    await viewer.goto('');
+    await interrupt();
+    assert.ok(await page.evaluate(() => isBusy()), name);
+    world.run(`seal keygen holder${i}.key`);
+    world.run(`seal add holder${i} holder${i}.key`);
+    await page.getByRole('rowheader', { name: `holder${i}` }).waitFor({ timeout: 15_000 });
+  }
+});
+
 test('the overview notices a killed node by itself, and every page still works', async () => {
   const leader = world.json('status').regions[0].leader;
   await root.page.clock.install();
   await root.goto('');
   await root.page.getByRole('button', { name: 'Commands for backups' }).last().focus();
+  await root.page.evaluate(() => getSelection().selectAllChildren(document.querySelector('td.muted.nowrap')));
   process.kill(world.regions[0].nodes.find((node) => node.id === leader).pid, 'SIGKILL');
   await eventually('the overview shows the new leader', async () => {
     await root.page.clock.fastForward(10_000);

@@ -42,11 +42,11 @@ class World {
   secrets = [PLAINTEXT, Buffer.from(PLAINTEXT).toString('base64')];
   users = {}; // the environment of each user
 
-  async start() {
+  async start(flags = ['--regions', '2', '--nodes', '3']) {
     const readyFile = path.join(this.dir, 'ready.json');
     const backups = `backups.to=${path.join(this.dir, 'backups')}`;
     fs.mkdirSync(path.join(this.dir, 'backups'));
-    const dev = this.spawn(['dev', '--regions', '2', '--nodes', '3', '--ready-file', readyFile, '--set', backups]);
+    const dev = this.spawn(['dev', ...flags, '--ready-file', readyFile, '--set', backups]);
     dev.stdout.resume();
     await eventually('the regions are ready', () => fs.existsSync(readyFile) || dev.exitCode !== null);
     this.regions = JSON.parse(fs.readFileSync(readyFile, 'utf8')).regions;

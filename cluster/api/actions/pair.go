@@ -26,6 +26,7 @@ func PairingFields(prefix string) []ResponseField {
 			Note: "only if the object is local or paired; Pairing is Meridian's own",
 		},
 		{Path: prefix + "Pairing.HomeRegion", Type: "string", Note: "only then: the region that changes a paired object"},
+		{Path: prefix + "Pairing.Disabled", Type: "boolean", Note: "only if the object is disabled for the whole pair"},
 		{Path: prefix + "Pairing.Moving", Type: "boolean", Note: "only in a description, while a handover pauses changes"},
 		{
 			Path: prefix + "Pairing.HandedOverTo", Type: "string",
@@ -47,6 +48,9 @@ func (c *Call) WritePairing(p *storepb.Pairing, home string) {
 	c.Response.Text("HomeRegion", home)
 	if p.IsPaired() && (c.handover.PausesChanges() || c.handover.IsRunning() && home != c.Config().RegionID) {
 		c.Response.Bool("Moving", true)
+	}
+	if storepb.IsRevoked(p.Revocations) {
+		c.Response.Bool("Disabled", true)
 	}
 	if c.NewHome != "" && home == c.Config().RegionID {
 		c.Response.Text("HandedOverTo", c.NewHome)

@@ -36,10 +36,9 @@ type frame struct {
 	Failure *failure // set if the page as a whole cannot be shown
 	shell            // makes the commands for Region
 
-	status    int
-	isRefresh bool         // the script asks for the page, and not the user
-	session   *cli.Session // calls Region; nil outside inRegion
-	warnings  bytes.Buffer // the session's warnings, one on each line
+	status   int
+	session  *cli.Session // calls Region; nil outside inRegion
+	warnings bytes.Buffer // the session's warnings, one on each line
 }
 
 // document is the data of the template "layout".
@@ -56,7 +55,6 @@ func pageHandler[Body any](c *Console, name string, load func(context.Context, *
 		ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
 		defer cancel()
 		f := c.newFrame(name, r.URL)
-		f.isRefresh = r.Header.Get(refreshHeader) != ""
 		data := document[Body]{frame: f}
 		if f.Failure == nil {
 			data.Body = load(ctx, f)
@@ -169,9 +167,7 @@ func link(page string, base url.Values, params []string) string {
 
 // InRegion returns the URL of the current section in another region. A list keeps its search, from the first page.
 func (f *frame) InRegion(id string) string {
-	return link(f.Section, f.Query, []string{
-		"region", id, "page", "", "before", "", "now", "", "id", "", "name", "", "time", "",
-	})
+	return link(f.Section, f.Query, []string{"region", id, "page", "", "before", "", "now", ""})
 }
 
 // RegionalSections lists the entries of the navigation whose pages show one region.

@@ -77,17 +77,6 @@ func loadKey(ctx context.Context, f *frame) (page keyPage) {
 	return page
 }
 
-// Role names the part of a region that has the key. The regions of a pair have their own words.
-func (page keyPage) Role(row kms.ReplicaRow) string {
-	switch {
-	case !slices.Contains(page.Pair, row.Region):
-		return row.Role
-	case row.Region == page.Key.Pairing.Home:
-		return "home"
-	}
-	return "paired"
-}
-
 func (page *keyPage) loadAliases(ctx context.Context, s *cli.Session, id string) {
 	for alias, err := range s.ListKeyAliases(ctx, id) {
 		page.AliasFailure = newFailure(err)

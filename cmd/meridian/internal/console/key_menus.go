@@ -17,71 +17,55 @@ func (s shell) KeysMenu() menu {
 // KeyMenu has the commands that change a key's state and description.
 func (s shell) KeyMenu(k kms.Key) menu {
 	var calls []call
-	switch k.State {
-	case protocol.StatePendingDeletion:
-		return s.menu(keyName(k), stateChange(k, newCall("Cancel the deletion", "key undelete", k.ID))...)
-	case protocol.StatePendingImport:
+	switch {
+	case k.State == protocol.StatePendingDeletion, k.IsShared() && k.MultiRegion.LastOrder == "delete":
+		return s.menu(keyName(k), stateChange(k, "Cancel the deletion", "undelete")...)
+	case k.State == protocol.StatePendingImport:
 		calls = inHome(k.Pairing, newCall("Import the key material", "key import", k.ID).with("--in", "FILE"))
-	case protocol.StateDisabled:
-		calls = stateChange(k, newCall("Enable", "key enable", k.ID))
-		if k.IsShared() && k.MultiRegion.LastOrder == "delete" { // only this copy has been undeleted
-			calls = stateChange(k, newCall("Cancel the deletion", "key undelete", k.ID))
-		}
+	case k.State == protocol.StateDisabled:
+		calls = stateChange(k, "Enable", "enable")
 	default:
-		calls = stateChange(k, newCall("Disable", "key disable", k.ID))
+		calls = stateChange(k, "Disable", "disable")
 	}
-	changes := []call{newCall("Change the description", "key update", k.ID).with("--description", k.Description)}
+	describe := newCall("Change the description", "key update", k.ID).with("--description", k.Description)
 	if k.DeletionProtection == "Enabled" {
-		changes = append(changes, newCall("Remove the deletion protection", "key protect", k.ID).with("--off"))
+		unprotect := newCall("Remove the deletion protection", "key protect", k.ID).with("--off")
+		calls = append(calls, inHome(k.Pairing, describe, unprotect)...)
 	} else {
-		changes = append(changes, newCall("Protect from deletion", "key protect", k.ID))
-	}
-	calls = append(calls, inHome(k.Pairing, changes...)...)
-	if k.DeletionProtection != "Enabled" {
-		calls = append(calls, stateChange(k, newCall("Schedule the deletion", "key delete", k.ID))...)
+		calls = append(calls, inHome(k.Pairing, describe, newCall("Protect from deletion", "key protect", k.ID))...)
+		calls = append(calls, stateChange(k, "Schedule the deletion", "delete")...)
 	}
 	return s.menu(keyName(k), calls...)
 }
 
-// stateChange returns the forms of a change of state that a key allows. A replicated key changes either in one region
-// or, through its primary region, in all of them. A change is undone in the scope in which it was made.
-func stateChange(k kms.Key, change call) []call {
-	isDisable := change.subcommand == "key disable"
-	if !k.IsShared() && isDisable {
-		return []call{change}
-	} else if !k.IsShared() {
-		return inHome(k.Pairing, change)
+// stateChange returns the forms of a change of state that a key allows. A replicated key changes in one region, in its
+// pair or, through its primary region, in all of them. A change is undone in the scope in which it was made.
+func stateChange(k kms.Key, label, verb string) []call {
+	form := func(scope string) call { return newCall(label+scope, "key "+verb, k.ID) }
+	if !k.IsShared() {
+		return []call{form("")}
 	}
 	regions := k.MultiRegion
-	here := []call{change.labeled(" in this region").with("--here")}
+	here := form(" in this region").with("--here")
+	pair := form(" in both regions of its pair")
 	var everywhere []call
 	if regions.Primary != "" {
-		everywhere = []call{change.labeled(" in all its regions").with("--everywhere")}
+		everywhere = []call{form(" in all its regions").with("--everywhere")}
 		everywhere[0].region = regions.Primary
 	}
-	switch change.subcommand {
-	case "key enable":
-		if regions.IsBlocked() {
-			return everywhere
-		}
-		return here
-	case "key undelete":
-		if regions.LastOrder == "delete" {
-			return everywhere
-		}
-		return here
-	case "key delete":
-		if isPrimary(k) {
-			return everywhere
-		}
+	switch {
+	case verb == "enable" && regions.IsBlocked(),
+		verb == "undelete" && regions.LastOrder == "delete",
+		verb == "delete" && isPrimary(k):
+		return everywhere
+	case verb == "enable" && k.Pairing.IsPaired() && k.Pairing.Disabled:
+		return inHome(k.Pairing, pair)
+	case verb == "enable", verb == "undelete":
+		return []call{here}
+	case verb == "disable" && k.Pairing.IsPaired(): // These two forms also work while the home is down.
+		return append([]call{here, pair}, everywhere...)
 	}
-	if isDisable && k.Pairing.IsPaired() { // this form also works while the home is down
-		here = append(here, change.labeled(" in both regions of its pair"))
-		if len(regions.Regions) == 2 {
-			return here
-		}
-	}
-	return append(here, everywhere...)
+	return append([]call{here}, everywhere...)
 }
 
 func stateAllows(k kms.Key, action string) bool { return !protocol.StateForbids(k.State, action) }

@@ -3,7 +3,6 @@ package console
 import (
 	"context"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"meridian/cluster/protocol"
@@ -14,9 +13,6 @@ import (
 
 // certificateWarning is how long before its expiry a certificate is highlighted.
 const certificateWarning = 14 * 24 * time.Hour
-
-// denialPause is how long refreshes do not repeat a denied call, because each adds a record to the audit log.
-const denialPause = 2 * time.Minute
 
 // overview is the body of the first page.
 type overview struct {
@@ -49,26 +45,11 @@ type regionReport struct {
 // overviewLoader returns the loader of the overview. Its calls may outlast a page, and end with lifetime.
 func (c *Console) overviewLoader(lifetime context.Context) func(context.Context, *frame) overview {
 	pollers := make([]poller, len(c.regions))
-	var retryAt atomic.Int64 // Unix nanoseconds; each change makes all regions repeat their denied calls
 	for i, region := range c.regions {
-		var last regionReport
-		var lastRetryAt int64
 		pollers[i].wait = c.regionWait
-		pollers[i].fetch = func() regionReport {
-			if at := retryAt.Load(); at != lastRetryAt {
-				last = regionReport{}
-				lastRetryAt = at
-			}
-			last = fetchReport(lifetime, region, last)
-			return last
-		}
+		pollers[i].fetch = func() regionReport { return fetchReport(lifetime, region) }
 	}
-	return func(ctx context.Context, f *frame) overview {
-		if now := time.Now(); !f.isRefresh || now.UnixNano() > retryAt.Load() {
-			retryAt.Store(now.Add(denialPause).UnixNano())
-		}
-		return loadOverview(ctx, f, pollers)
-	}
+	return func(ctx context.Context, f *frame) overview { return loadOverview(ctx, f, pollers) }
 }
 
 func loadOverview(ctx context.Context, f *frame, pollers []poller) overview {
@@ -124,8 +105,7 @@ func (page overview) RefreshSeconds() int {
 	return 10
 }
 
-// fetchReport calls a region. It does not repeat the calls that were denied in the report last.
-func fetchReport(ctx context.Context, region Region, last regionReport) (r regionReport) {
+func fetchReport(ctx context.Context, region Region) (r regionReport) {
 	if region.Err != nil {
 		r.StatusFailure = newFailure(region.Err)
 		return r
@@ -134,30 +114,23 @@ func fetchReport(ctx context.Context, region Region, last regionReport) (r regio
 	defer cancel()
 	s := region.Session
 	concurrently(
-		func() { r.loadStatus(ctx, s, last.StatusFailure) },
-		func() {
-			r.Holders = unlessDenied(last.Holders.Failure, func() ([]protocol.KeyHolder, error) { return fetchHolders(ctx, s) })
-		},
-		func() { r.Trust = unlessDenied(last.Trust.Failure, func() (*kms.Trust, error) { return s.Trust(ctx) }) },
+		func() { r.loadStatus(ctx, s) },
+		func() { r.Holders = newResult(fetchHolders(ctx, s)) },
+		func() { r.Trust = newResult(s.Trust(ctx)) },
 	)
 	return r
 }
 
-// unlessDenied returns the result of fetch, or else its last failure if that was a denial.
-func unlessDenied[T any](last *failure, fetch func() (T, error)) result[T] {
-	if last != nil && (last.Denied || last.Rejected) {
-		return result[T]{Failure: last}
-	}
-	return newResult(fetch())
-}
-
 // loadStatus asks the API. A region without a quorum cannot authorize a user, so after an error it uses the sources of
 // `meridian status`. If the permission is missing, it only probes the endpoints.
-func (r *regionReport) loadStatus(ctx context.Context, s *cli.Session, last *failure) {
-	described := unlessDenied(last, func() (regionstatus.Status, error) { return regionstatus.Describe(ctx, s) })
-	r.Status = described.Value
-	r.StatusFailure = described.Failure
-	if r.StatusFailure == nil || r.StatusFailure.Rejected {
+func (r *regionReport) loadStatus(ctx context.Context, s *cli.Session) {
+	var err error
+	r.Status, err = regionstatus.Describe(ctx, s)
+	if err == nil {
+		return
+	}
+	r.StatusFailure = newFailure(err)
+	if r.StatusFailure.Rejected {
 		return
 	}
 	target := regionstatus.NewTarget(s)

@@ -270,3 +270,14 @@ func TestOverviewShowsAnUnreachablePartner(t *testing.T) {
 		"Degraded", "Paired with sh: NOT READY, unreachable for 42s.", "any change made there in the last 42s",
 		"only in cn-test-1: 1 key", "runbooks#partner-unreachable", "meridian region takeover --lost sh")
 }
+
+func TestJumpIgnoresCaseAndSaysIfNoNameMatches(t *testing.T) {
+	r := startRegion(t)
+	for _, name := range []string{"Temp", "viewer"} {
+		r.ram(t, protocol.ActionCreateUser, "UserName", name)
+		r.ram(t, protocol.ActionCreatePolicy, "PolicyName", name+"-policy", "PolicyDocument", policyOnKeys(0, 1))
+	}
+	b := logIn(t, startConsole(t, Region{ID: regionID, Session: r.Session}))
+	b.shows(t, "users?user=temp&policy=temp", http.StatusOK, ">Temp</a>", ">Temp-policy<")
+	b.shows(t, "users?user=u&policy=u", http.StatusOK, `No user's name starts with "u"`, `No policy's name starts with "u"`)
+}

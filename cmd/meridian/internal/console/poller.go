@@ -15,6 +15,8 @@ const (
 	// maxReportAge is how long a slow region's report may be shown. It exceeds the longest refresh interval plus
 	// pageTimeout, so that a page that refreshes always has a report.
 	maxReportAge = 3 * time.Minute
+	// rejectionPause is how long a region that has rejected the access key is not called, to spare its audit log.
+	rejectionPause = time.Minute
 )
 
 // poller gets the reports of one region for the overview. Finding out that a region hangs takes several timeouts, so
@@ -24,6 +26,7 @@ type poller struct {
 	wait  time.Duration
 	calls singleflight.Group
 	slow  atomic.Pointer[regionReport] // the last report, if it took at least as long as wait
+	last  regionReport                 // only poll uses it
 }
 
 // report returns within p.wait. If the region has not responded by then, the result has Slow set, and is either
@@ -45,9 +48,13 @@ func (p *poller) report(ctx context.Context) regionReport {
 }
 
 func (p *poller) poll() regionReport {
+	if f := p.last.StatusFailure; f != nil && f.Rejected && time.Since(p.last.Time) < rejectionPause {
+		return p.last
+	}
 	start := time.Now()
 	report := p.fetch()
 	report.Time = time.Now()
+	p.last = report
 	if report.Time.Sub(start) >= p.wait {
 		p.slow.Store(&report)
 	} else {

@@ -116,3 +116,20 @@ func TestSlowRegionIsNeverShownAsHealthy(t *testing.T) {
 		}
 	}
 }
+
+func TestRegionThatRejectsTheAccessKeyIsCalledOnceAMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fetches := 0
+		p := poller{wait: regionWait, fetch: func() regionReport {
+			fetches++
+			return regionReport{StatusFailure: &failure{Rejected: true}}
+		}}
+		for range 12 {
+			p.report(t.Context())
+			time.Sleep(10 * time.Second)
+		}
+		if fetches != 2 {
+			t.Errorf("the region was called %d times in two minutes, want 2", fetches)
+		}
+	})
+}

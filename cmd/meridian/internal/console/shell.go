@@ -56,12 +56,6 @@ func (c call) into(file string) call {
 	return c
 }
 
-// labeled extends the label.
-func (c call) labeled(suffix string) call {
-	c.label += suffix
-	return c
-}
-
 // inHome sends changes of a paired key, user or policy to its home, which alone accepts them. It returns none while the
 // object has no home, as after a restore.
 func inHome(pairing *kms.Pairing, changes ...call) []call {

@@ -14,9 +14,10 @@ import (
 // Pairing says how a key, a user or a policy takes part in a pair of regions. It is nil unless the object is local or
 // paired.
 type Pairing struct {
-	Local  bool   `json:"local"`                                  // the object stays in its region
-	Home   string `json:"home_region,omitempty" api:"HomeRegion"` // the region that changes the object
-	Moving bool   `json:"moving,omitempty"`                       // a handover is running
+	Local    bool   `json:"local"`                                  // the object stays in its region
+	Home     string `json:"home_region,omitempty" api:"HomeRegion"` // the region that changes the object
+	Moving   bool   `json:"moving,omitempty"`                       // a handover is running
+	Disabled bool   `json:"-"`                                      // disabled for the pair, and not only in one region
 	// HandedOverTo is set for a new object whose home has handed over, and names the home of the moved objects.
 	HandedOverTo string `json:"handed_over_to,omitempty"`
 }

@@ -82,7 +82,7 @@ func newAccessKeyCreateCommand(v *cli.APICommand) *cobra.Command {
   meridian ak create payments-app --for 1h --min-signature v3 --out job.env`,
 	}
 	f.addTo(c)
-	addOutFlag(c, &out)
+	c.Flags().StringVar(&out, "out", "", outUsage)
 	cli.AddDryRun(c, &dryRun)
 	return withOptionalUserArg(v, c, func(ctx context.Context, s *cli.Session, user string) error {
 		if err := f.check(ctx, s); err != nil {

@@ -13,8 +13,6 @@ import (
 	"regexp"
 	"syscall"
 
-	"github.com/spf13/cobra"
-
 	"meridian/cluster/base/outfile"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -23,6 +21,8 @@ import (
 
 const maxSettingsBytes = 1 << 20
 
+const outUsage = "write the settings to this `FILE`, with mode 0600; it is never overwritten"
+
 var errDirectoryLocked = errors.New("another command has locked the directory")
 
 // settingsFile is the file that --out names.
@@ -30,10 +30,6 @@ type settingsFile struct {
 	path    string
 	content []byte   // as it was before this command
 	lock    *os.File // the directory, so that no concurrent run fills the file meanwhile
-}
-
-func addOutFlag(c *cobra.Command, out *string) {
-	c.Flags().StringVar(out, "out", "", "write the settings to this `FILE`, with mode 0600; it is never overwritten")
 }
 
 // openOut opens the file that --out names. It returns nil if the settings go to stdout. The caller calls unlock.
