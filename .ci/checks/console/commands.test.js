@@ -79,6 +79,30 @@ async function runEach(create, part, placeholders) {
   assert.deepEqual(failures, []);
 }
 
+// The commands that would take the regions apart are dry runs, so that the other region's commands can follow.
+test('the commands of the overview work', async () => {
+  const failures = [];
+  for (const [region, other] of [[HOME, PARTNER], [PARTNER, HOME]]) {
+    await eventually('the pair is ready', async () => {
+      await tab.goto('');
+      return (await tab.page.getByText('Hand over to').count()) === 2;
+    });
+    const recoveryKey = `${region}.key`;
+    world.run(`seal keygen ${recoveryKey}`);
+    for (const line of await offered('', `[aria-label="Region ${region}"]`)) {
+      const describe = (id) => `<(meridian region describe --with-access-key --region ${id})`;
+      const files = { handover: describe(other), trust: describe(THIRD), save: newName() };
+      const isDryRun = /region (handover|unpair|untrust)|seal remove/.test(line);
+      try {
+        paste(isDryRun ? `${line} --dry-run` : line, { FILE: files[line.split(' ')[2]] ?? recoveryKey });
+      } catch (error) {
+        failures.push(error.message);
+      }
+    }
+  }
+  assert.deepEqual(failures, []);
+});
+
 // key returns a function that creates a key and runs some commands on it, in which KEY stands for the key.
 function key(flags, ...steps) {
   return (region) => {
@@ -188,28 +212,4 @@ test('the pages say "home", "paired" and "local"', async () => {
   world.createUser('stays', '--local');
   await tab.goto('user?name=stays');
   await tab.shows('Local: stays in this region', 'lost with this region');
-});
-
-// The commands that would take the regions apart are dry runs, so that the other region's commands can follow.
-test('the commands of the overview work', async () => {
-  const failures = [];
-  for (const [region, other] of [[HOME, PARTNER], [PARTNER, HOME]]) {
-    await eventually('the pair is ready', async () => {
-      await tab.goto('');
-      return (await tab.text()).match(/either region can be lost/g)?.length === 2;
-    });
-    const recoveryKey = `${region}.key`;
-    world.run(`seal keygen ${recoveryKey}`);
-    for (const line of await offered('', `[aria-label="Region ${region}"]`)) {
-      const describe = (id) => `<(meridian region describe --with-access-key --region ${id})`;
-      const files = { handover: describe(other), trust: describe(THIRD), save: newName() };
-      const isDryRun = /region (handover|unpair|untrust)|seal remove/.test(line);
-      try {
-        paste(isDryRun ? `${line} --dry-run` : line, { FILE: files[line.split(' ')[2]] ?? recoveryKey });
-      } catch (error) {
-        failures.push(error.message);
-      }
-    }
-  }
-  assert.deepEqual(failures, []);
 });
