@@ -93,8 +93,9 @@ test('the commands of the overview work', async () => {
       const describe = (id) => `<(meridian region describe --with-access-key --region ${id})`;
       const files = { handover: describe(other), trust: describe(THIRD), save: newName() };
       const isDryRun = /region (handover|unpair|untrust)|seal remove/.test(line);
+      const placeholders = { FILE: files[line.split(' ')[2]] ?? recoveryKey, HOLDER: world.rootKey(region) };
       try {
-        paste(isDryRun ? `${line} --dry-run` : line, { FILE: files[line.split(' ')[2]] ?? recoveryKey });
+        paste(isDryRun ? `${line} --dry-run` : line, placeholders);
       } catch (error) {
         failures.push(error.message);
       }

@@ -366,7 +366,7 @@ test('selected text and an open box do not hide a changed state', async () => {
     await interrupt();
     assert.ok(await page.evaluate(() => isBusy()), name);
     world.run(`seal keygen holder${i}.key`);
-    world.run(`seal add holder${i} holder${i}.key`);
+    world.run(`seal add holder${i} holder${i}.key --holder ${world.rootKey('cn-local-1')}`);
     await page.getByRole('rowheader', { name: `holder${i}` }).waitFor({ timeout: 15_000 });
   }
 });

@@ -53,6 +53,11 @@ class World {
     this.secrets.push(...this.regions.map((region) => region.access_key_secret));
   }
 
+  // rootKey returns the file of a region's root key.
+  rootKey(id) {
+    return path.join(this.regions.find((region) => region.id === id).nodes[0].data, '../../root.key');
+  }
+
   async close() {
     for (const child of this.children.reverse()) {
       await stop(child);

@@ -40,11 +40,13 @@ func (s shell) CertificatesMenu(nodes []regionstatus.Node) menu {
 }
 
 // HoldersMenu has the commands that change who opens the keyring.
-func (s shell) HoldersMenu(holders []protocol.KeyHolder) menu {
-	calls := []call{
-		newCall("Rotate the keyring and the node keys", "seal rotate"),
-		newCall("Add a recovery key", "seal add", "NAME", "FILE"),
+func (s shell) HoldersMenu(holders []protocol.KeyHolder, isOnHost bool) menu {
+	add := newCall("Add a recovery key", "seal add", "NAME", "FILE")
+	if !isOnHost {
+		add = newCall("Add a recovery key, authorized by the key file HOLDER", "seal add", "NAME", "FILE").
+			with("--holder", "HOLDER")
 	}
+	calls := []call{newCall("Rotate the keyring and the node keys", "seal rotate"), add}
 	for _, h := range holders {
 		if h.Kind != protocol.HolderNode {
 			calls = append(calls, newCall("Remove "+h.Name, "seal remove", h.Name).with("--keep", "FILE"))
