@@ -97,7 +97,7 @@ test('the key list and the search forms are readable at every width', async () =
   world.run('key tag alias/releases environment=production cost-center=payments-europe');
   const { page } = root;
   const original = page.viewportSize();
-  for (const width of [375, 600, 740, 768, 900, 1024, 1089, 1280]) {
+  for (const width of [375, 600, 740, 768, 900, 1024, 1201, 1280]) {
     await page.setViewportSize({ width, height: 800 });
     await root.goto('keys');
     await root.photograph(`keys-${width}`, { fullPage: true });
