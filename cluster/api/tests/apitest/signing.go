@@ -62,7 +62,7 @@ func (h *Harness) requestV1(w RequestStyle, nonce, action string, p Params) *htt
 		all["Format"] = "XML"
 	}
 	mac := hmac.New(sha1.New, []byte(cmp.Or(h.Secret, Secret)+"&"))
-	mac.Write([]byte(w.Method+"&%2F&"+Escape(Query(all))))
+	mac.Write([]byte(w.Method + "&%2F&" + Escape(Query(all))))
 	all["Signature"] = base64.StdEncoding.EncodeToString(mac.Sum(nil))
 	return NewRequest(w.Method, Query(all))
 }
@@ -108,7 +108,7 @@ func (h *Harness) SignV3(r *http.Request, action, body string) *http.Request {
 	list := strings.Join(names, ";")
 	canonical += "\n" + list + "\n" + signed["x-acs-content-sha256"]
 	mac := hmac.New(sha256.New, []byte(cmp.Or(h.Secret, Secret)))
-	mac.Write([]byte("ACS3-HMAC-SHA256\n"+HexSHA256(canonical)))
+	mac.Write([]byte("ACS3-HMAC-SHA256\n" + HexSHA256(canonical)))
 	credential := cmp.Or(h.AccessKey, AccessKey)
 	signature := hex.EncodeToString(mac.Sum(nil))
 	r.Header.Set("Authorization",
