@@ -110,7 +110,7 @@ func TestEverySettingReachesItsPart(t *testing.T) {
 		within("Timing", "LeaderLease Lease LeaseMargin LeaseRenewal LeaseWait MinIndexWait Jobs CheckDelay"),
 		[]string{"RecoveryKey", "Disk.Free", "Ciphers", "Now", "BootTime"},
 	)...)
-	fields.WantAllSet(t, parts.API, "Limits.Nonces", "Now",
+	fields.WantAllSet(t, parts.API, "Limits.Nonces", "Now", "GenerateKey", "AdjustReplication",
 		"Peers.ExportOff", // excludes ExportKeys
 		"Restored",        // the node was never restored
 	)
