@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -61,7 +62,9 @@ type region struct {
 // dataDir. The last arguments are extra settings in the form PATH=VALUE.
 func layOut(t testing.TB, dir, dataDir string, count, spare int, set ...string) *region {
 	t.Helper()
-	r := &region{t: t, dir: dir, launcher: new(devregion.Launcher)}
+	// The first release takes MERIDIAN_DIR for a misspelt setting, and a server does not need it.
+	env := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "MERIDIAN_DIR=") })
+	r := &region{t: t, dir: dir, launcher: &devregion.Launcher{Env: env}}
 	ports := freePorts(t, 4*(count+spare))
 	take := func() string { p := ports[0]; ports = ports[1:]; return p }
 	for i := range count + spare {

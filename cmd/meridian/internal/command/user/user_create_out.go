@@ -47,7 +47,7 @@ func openOut(ctx context.Context, s *cli.Session, out string) (*settingsFile, er
 // unlock releases the directory. f may be nil.
 func (f *settingsFile) unlock() {
 	if f != nil {
-		f.lock.Close()
+		_ = f.lock.Close() // opened read-only
 	}
 }
 
