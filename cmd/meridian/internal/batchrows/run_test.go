@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -167,14 +168,15 @@ func TestRequestsStayWithinTheLimits(t *testing.T) {
 		if test.context != "" {
 			b.format.context = contextWith(t, test.context)
 		}
-		limit := int64(firstRequestBytes)
+		var nextLimit atomic.Int64
+		nextLimit.Store(firstRequestBytes)
 		connectRun(t, b, func(w http.ResponseWriter, r *http.Request) {
 			items := strings.Count(r.PostFormValue(protocol.ParamItems), `"Plaintext"`)
+			limit := nextLimit.Swap(protocol.MaxBatchBytes)
 			if items > protocol.MaxBatchItems || r.ContentLength > limit {
 				t.Errorf("%s: a request has %d items and %d bytes; want at most %d and %d",
 					name, items, r.ContentLength, protocol.MaxBatchItems, limit)
 			}
-			limit = protocol.MaxBatchBytes
 			const item = `{"CiphertextBlob":"AAAA"}`
 			fmt.Fprintf(w, `{"Items":{"Item":[%s%s]}}`, strings.Repeat(item+",", items-1), item)
 		})
