@@ -90,10 +90,11 @@ func (r *run) bloat(n *host) {
 	all.Wait()
 }
 
-// wantOneLine checks that a command's output is a single line that matches a regular expression.
+// wantOneLine checks that a command's output is a single line that matches a regular expression. Before that line, a
+// restore may name the revocation list that it has found.
 func (r *run) wantOneLine(launched *host, with string) {
 	r.Helper()
-	if launched.logged("\n") != 1 || !regexp.MustCompile(with).MatchString(r.readFile(launched.LogFile)) {
+	if launched.logged("\n")-launched.logged("The revocation list is ") != 1 || !regexp.MustCompile(with).MatchString(r.readFile(launched.LogFile)) {
 		r.Errorf("want one line with %q%s", with, launched.LogTail())
 	}
 }
