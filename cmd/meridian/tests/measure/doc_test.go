@@ -62,6 +62,10 @@
 //	                   the same for a search and for the audit page             10
 //	TestFlood…         resident memory, and failed calls of others              400 MB, 0
 //
+// The benchmarks that compare with another build need TMPDIR on a disk, because a snapshot is verified from the device:
+//
+//	go test -tags measure -run '^$' -bench OtherBuild -benchtime 1x -timeout 90m . -other.binary OLD_BINARY
+//
 // Benchmarks in other packages measure parts of a call. Policies may add 5% to its CPU, and the lease check 3%. A small
 // call may allocate 12 times outside net/http, with a goal of 6, and policies and auditing may add no allocation.
 //
