@@ -2,13 +2,14 @@ package audit
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"meridian/cluster/audit/auditlog"
@@ -34,11 +35,19 @@ func (r *Recorder) BeginCommand(record *PendingRecord, c *storepb.Command) error
 	}
 	body := c.ProtoReflect().Get(c.ProtoReflect().WhichOneof(auditsearch.CommandBody)).Message()
 	record.addCommandKeys(body)
-	id, err := uuid.FromBytes(c.Id)
+	id, err := uuidOf(c)
 	if err != nil {
 		return err
 	}
 	return r.writeBegun(record, commandID{id.String(), string(body.Descriptor().Name())})
+}
+
+// uuidOf returns a command's id.
+func uuidOf(c *storepb.Command) (id uuid.UUID, err error) {
+	if len(c.Id) != len(id) {
+		return id, fmt.Errorf("the command's id has %d bytes, so it is not a UUID", len(c.Id))
+	}
+	return uuid.UUID(c.Id), nil
 }
 
 // writeBegun writes a "begun" record and makes command the request's current command. After an error, the previous
@@ -94,7 +103,10 @@ func (r *PendingRecord) AddKeyBytes(key []byte) {
 // Proposes implements [node.Recorder]. It writes the "begun" record for a command that the region proposes by
 // itself, and returns a function that writes the "ended" record.
 func (r *Recorder) Proposes(c *storepb.Command) (ended func(*storepb.Result, error), err error) {
-	id, _ := uuid.FromBytes(c.Id) // BeginCommand reports an invalid id
+	id, err := uuidOf(c)
+	if err != nil {
+		return nil, err
+	}
 	body := c.ProtoReflect().WhichOneof(auditsearch.CommandBody).Message()
 	record := &PendingRecord{RequestID: id.String(), Action: string(body.Name()), Who: node.Principal}
 	if keyring := c.GetSetKeyring(); keyring != nil {
@@ -137,7 +149,7 @@ func (r *Recorder) Proposes(c *storepb.Command) (ended func(*storepb.Result, err
 // Steps implements [node.Recorder]. It writes the "begun" record for one step of a membership change, and returns a
 // function that writes the "ended" record. That function records any error as OutcomeUnknown.
 func (r *Recorder) Steps(step, member string) (ended func(error), err error) {
-	record := &PendingRecord{RequestID: uuid.NewString(), Action: step, Who: node.Principal}
+	record := &PendingRecord{RequestID: uuid.New().String(), Action: step, Who: node.Principal}
 	start := time.Now()
 	record.AddParam("NodeId", member)
 	if err := r.writeBegun(record, commandID{change: step}); err != nil {
@@ -155,7 +167,7 @@ func (r *Recorder) Steps(step, member string) (ended func(error), err error) {
 // Happened implements [node.EventRecorder]. It records an event that has no command as a change, and syncs the
 // record.
 func (r *Recorder) Happened(e node.Event) error {
-	record := &PendingRecord{RequestID: uuid.NewString(), Action: e.Action, Who: node.Principal, IsChange: true}
+	record := &PendingRecord{RequestID: uuid.New().String(), Action: e.Action, Who: node.Principal, IsChange: true}
 	for _, name := range slices.Sorted(maps.Keys(e.Params)) {
 		record.AddParam(name, e.Params[name])
 	}
@@ -176,7 +188,7 @@ func (r *Recorder) finishInternal(record *PendingRecord, outcome string, start t
 // RecordOrder records that a linked region has changed the state of keys here, under the name of the action that was
 // called in that region. who is the principal of the link.
 func (r *Recorder) RecordOrder(action, who, peer string, keys []KeyUse) error {
-	record := &PendingRecord{RequestID: uuid.NewString(), Action: action, Who: who, IsChange: true, Keys: keys}
+	record := &PendingRecord{RequestID: uuid.New().String(), Action: action, Who: who, IsChange: true, Keys: keys}
 	record.AddParam("From", peer)
 	record.AddParam("Scope", "all")
 	r.Encode(record)
@@ -187,7 +199,7 @@ func (r *Recorder) RecordOrder(action, who, peer string, keys []KeyUse) error {
 // an error, the material must not be sent.
 func (r *Recorder) RecordTransfer(peer string, versions []KeyUse) error {
 	record := &PendingRecord{
-		RequestID: uuid.NewString(), Action: protocol.EventSendKeyMaterial, Who: node.Principal,
+		RequestID: uuid.New().String(), Action: protocol.EventSendKeyMaterial, Who: node.Principal,
 		IsChange: true, Keys: versions,
 	}
 	record.AddParam("To", peer)

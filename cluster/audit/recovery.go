@@ -7,8 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"

@@ -11,8 +11,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"meridian/cluster/base/wait"
 	"meridian/cluster/keys"
@@ -79,7 +78,7 @@ func NewScheduler(cfg Config) *Scheduler {
 		cfg:         cfg,
 		rescheduled: make(chan struct{}, 1),
 		listChanged: make(chan struct{}, 1),
-		writerID:    uuid.NewString(),
+		writerID:    uuid.New().String(),
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 	"math"
 	"sync/atomic"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster/base/wait"
@@ -73,7 +73,7 @@ func (n *Node) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result
 // NewCommandID returns a unique id that begins with the current time. The results of recent commands are then adjacent
 // in the state, so a batch writes fewer pages.
 func NewCommandID() []byte {
-	id := uuid.Must(uuid.NewV7()) // fails only if the system's random source fails
+	id := uuid.NewV7()
 	return id[:]
 }
 

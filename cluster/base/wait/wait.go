@@ -7,7 +7,7 @@ import (
 	mathrand "math/rand/v2"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/cenkalti/backoff/v7"
 )
 
 // Sleep waits until d has passed, early is signaled or ctx is cancelled, and returns ctx.Err(). early may be nil.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/cenkalti/backoff/v7"
 	"golang.org/x/time/rate"
 
 	"meridian/cluster/api/client"
@@ -112,7 +112,7 @@ func (s *Service) Retry(ctx context.Context, call func(node int) (requestID stri
 	_, err := backoff.Retry(ctx, func() (struct{}, error) {
 		return struct{}{}, s.tryNodes(ctx, call)
 	}, backoff.WithBackOff(pauses), backoff.WithMaxElapsedTime(0))
-	return watchdog.stop(err)
+	return watchdog.stop(backoff.LastError(err))
 }
 
 // tryNodes calls one node after another until one accepts, rejects or throttles the call. The error is marked permanent

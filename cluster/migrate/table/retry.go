@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/cenkalti/backoff/v7"
 )
 
 const (
@@ -72,7 +72,7 @@ func retry[T any](ctx context.Context, db database, p retryPolicy, do func(conte
 	started := time.Now()
 	busy := 0
 	outages := 0
-	return backoff.Retry(p.until, func() (T, error) {
+	result, err := backoff.Retry(p.until, func() (T, error) {
 		v, err := attempt(ctx, do)
 		if err == nil {
 			return v, nil
@@ -93,6 +93,7 @@ func retry[T any](ctx context.Context, db database, p retryPolicy, do func(conte
 		}
 		return v, backoff.Permanent(err)
 	}, backoff.WithBackOff(pauses), backoff.WithMaxElapsedTime(p.timeout))
+	return result, backoff.LastError(err)
 }
 
 // attempt calls do with a deadline. The drivers report a deadline or a cancellation in many ways, so attempt replaces

@@ -8,8 +8,7 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
@@ -209,7 +208,8 @@ func parseSearchFilter(c *actions.Call, r *audit.Recorder, f *audit.Filter, acce
 		return wire.InvalidQuoting("Outcome", err.Error(), "it names no outcome")
 	}
 	request := strings.ToLower(strings.TrimSpace(c.Param("Request")))
-	if request != "" && (len(request) != len(uuid.Nil.String()) || uuid.Validate(request) != nil) {
+	id, err := uuid.Parse(request)
+	if request != "" && (err != nil || id.String() != request) {
 		return wire.Invalid("Request", "it must be one complete request id")
 	}
 	f.Requests = actions.IsTrue(c.Param("OnlyRequests"))

@@ -3,8 +3,7 @@ package wire
 import (
 	"encoding/binary"
 	"math/rand/v2"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // NewRequestID returns a random version 4 UUID in lower case. Request ids only identify requests in logs and are not

@@ -3,8 +3,7 @@ package actions_test
 import (
 	"strings"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"meridian/cluster/api"
 	"meridian/cluster/api/tests/apitest"

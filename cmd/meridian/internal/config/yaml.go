@@ -5,10 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 // YAMLError describes a mistake in a YAML text and gives its line. It never quotes the text, which may contain a
@@ -38,27 +37,22 @@ func parseYAML(text []byte) (*yaml.Node, *YAMLError) {
 	return nil, &YAMLError{next.Line, "a second YAML document begins after ---: merge the documents into one"}
 }
 
-var yamlLinePattern = regexp.MustCompile(`^(?:yaml: )?line (\d+): `)
-
-// yamlError converts an error of the parser to a YAMLError: it extracts the line number and removes quoted input.
+// yamlError converts an error of the parser to a YAMLError, without the input that it quotes.
 func yamlError(err error) *YAMLError {
-	text := err.Error()
+	if mismatches, ok := errors.AsType[*yaml.LoadErrors](err); ok {
+		first := mismatches.Errors[0]
+		return &YAMLError{first.Mark.Line, "expected " + wantedKind(first.Message)}
+	}
 	line := 1
-	var typeErr *yaml.TypeError
-	if errors.As(err, &typeErr) {
-		text = typeErr.Errors[0]
+	text := err.Error()
+	if loadErr, ok := errors.AsType[*yaml.LoadError](err); ok {
+		line = max(loadErr.Mark.Line, 1)
+		text = loadErr.Message
 	}
-	if m := yamlLinePattern.FindStringSubmatch(text); m != nil {
-		_, _ = fmt.Sscan(m[1], &line) // the pattern guarantees digits
-		text = text[len(m[0]):]
-	}
-	if typeErr != nil {
-		return &YAMLError{line, "expected " + wantedKind(text)}
-	}
-	return &YAMLError{line, "invalid YAML: " + redactQuoted(strings.TrimPrefix(text, "yaml: "))}
+	return &YAMLError{line, "invalid YAML: " + redactQuoted(text)}
 }
 
-// wantedKind describes the expected kind of value, given the parser's message "cannot unmarshal ... into TYPE".
+// wantedKind describes the expected kind of value, given the parser's message "cannot construct ... into TYPE".
 func wantedKind(text string) string {
 	switch _, kind, _ := strings.Cut(text, " into "); {
 	case strings.HasPrefix(kind, "[]"):

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/cenkalti/backoff/v7"
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/protocol"
@@ -45,13 +45,14 @@ func (c *Client) awaitHandover(ctx context.Context, call func() (ResponseInfo, e
 		c.OnPaused(err)
 	}
 	interval := backoff.NewConstantBackOff(handoverRetryInterval)
-	return backoff.Retry(ctx, func() (ResponseInfo, error) {
+	info, err = backoff.Retry(ctx, func() (ResponseInfo, error) {
 		info, err := call()
 		if !isPaused(err) {
 			err = backoff.Permanent(err)
 		}
 		return info, err
 	}, backoff.WithBackOff(interval), backoff.WithMaxElapsedTime(MaxHandoverWait))
+	return info, backoff.LastError(err)
 }
 
 // errMoving stands for the error that a change would get during a handover.

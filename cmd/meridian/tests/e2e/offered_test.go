@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"meridian/cmd/meridian/internal/command"
 	"meridian/cmd/meridian/internal/config"

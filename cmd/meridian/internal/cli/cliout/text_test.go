@@ -13,7 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/google/go-cmp/cmp"
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 var pyYAML = flag.String("pyyaml", "", "a Python `interpreter` with PyYAML, which must read YAML output as the JSON")

@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 // writeYAML writes v as YAML, with the field names and field order of its JSON encoding. Parsers of YAML 1.1 and of

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/cenkalti/backoff/v7"
 
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/devregion"
@@ -103,5 +103,5 @@ func retryUntilOK(ctx context.Context, call func() error) error {
 		ctx, func() (struct{}, error) { return struct{}{}, call() }, backoff.WithBackOff(pauses),
 		backoff.WithMaxElapsedTime(0),
 	)
-	return err
+	return backoff.LastError(err)
 }

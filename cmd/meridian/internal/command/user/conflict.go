@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/cenkalti/backoff/v7"
 
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/kms"
@@ -26,7 +26,7 @@ func retryConflicts(ctx context.Context, attempt func() error) error {
 		}
 		return struct{}{}, err
 	}, backoff.WithBackOff(pauses), backoff.WithMaxTries(maxConflictAttempts))
-	return err
+	return backoff.LastError(err)
 }
 
 func isConflict(err error) bool {
