@@ -1,8 +1,7 @@
 # Builds the same image as deploy/package, with only Docker: docker build -t meridian .
 # Podman and Buildah need --format docker to keep the health check.
-ARG GO_IMAGE=golang:1.26
+ARG GO_IMAGE=golang:1.27
 FROM $GO_IMAGE AS build
-ARG ALLOW_OLD_GO
 WORKDIR /src
 COPY . .
 RUN bash deploy/packaging/compile /image/usr/bin/meridian && \

@@ -1,5 +1,6 @@
 module meridian
 
+// With the standard library of an earlier patch, a caller may be able to crash the server.
 go 1.27.3
 
 require (

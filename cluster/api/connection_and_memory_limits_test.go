@@ -246,7 +246,7 @@ func TestHeadersCountAgainstRequestMemory(t *testing.T) {
 	const bytesPerHeader = 100
 
 	t.Run("while they arrive", func(t *testing.T) {
-		const headers = 490   // Go 1.27 rejects a request with more than 500 headers.
+		const headers = 490   // net/http rejects a request with more than 500 headers.
 		const uncharged = 100 // This many headers fit into the first 512 bytes, which the server does not count.
 		c := newLoadedServer(t, api.Limits{}, noRegion{}, apitest.Loopback)
 		conn := c.send(c.dialFrom("192.0.2.1"), "GET / HTTP/1.1\r\n"+strings.Repeat("a:b\r\n", headers))

@@ -11,7 +11,7 @@ import (
 // DescribeSyntaxError returns the line of a JSON syntax error in document, and a reason for the document's author. It
 // names the common mistakes, which the parser reports as one unexpected byte.
 func DescribeSyntaxError(document string, err *json.SyntaxError) (line int, reason string) {
-	// The offset includes the first byte of the unexpected character in Go 1.26, and all of its bytes in Go 1.27.
+	// The offset includes all bytes of the unexpected character.
 	end := min(int(err.Offset), len(document))
 	_, size := utf8.DecodeLastRuneInString(document[:end])
 	at := end - size

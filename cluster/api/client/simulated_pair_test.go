@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -115,8 +114,6 @@ type simPair struct {
 // simulate runs a test on a simulated clock, and then checks that its clients have closed every connection.
 func simulate(t *testing.T, name string, test func(p *simPair)) {
 	t.Run(name, func(t *testing.T) {
-		// The race detector of Go 1.26 crashes if two threads run simulated timers: see clustertest.Simulate.
-		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 		synctest.Test(t, func(t *testing.T) {
 			p := &simPair{T: t, roots: x509.NewCertPool()}
 			for i := range 3 {

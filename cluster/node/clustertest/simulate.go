@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"runtime"
 	"sync"
 	"syscall"
 	"testing"
@@ -37,12 +36,6 @@ type simulation struct {
 func Simulate(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	t.Parallel()
-	if raceDetector {
-		// Go 1.26 runs a simulated timer that is already due on the thread that created it, in a race detector context
-		// that all timers of the clock share. Two threads in that context crash the detector. It finds races on one
-		// processor as well.
-		runtime.GOMAXPROCS(1)
-	}
 	synctest.Test(t, func(t *testing.T) {
 		simulations.Store(t, &simulation{Network: NewNetwork(), started: time.Now()})
 		t.Cleanup(func() {

@@ -10,8 +10,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/http"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -43,8 +41,8 @@ type attack struct {
 
 func attacks() []attack {
 	const post = "POST / HTTP/1.1\r\nHost: 127.0.0.1\r\n"
-	distinct := manyHeaders(9000, func(i int64) string { return strconv.FormatInt(i, 36) })
-	repeated := manyHeaders(18_000, func(int64) string { return "a" })
+	distinct := manyHeaders(func(i int64) string { return strconv.FormatInt(i, 36) })
+	repeated := manyHeaders(func(int64) string { return "a" })
 	long := strings.Repeat("a", 56_000)
 	form := "Content-Type: " + formType + "\r\nContent-Length: 65000\r\n\r\n"
 	rows := "Authorization: ACS3-HMAC-SHA256 x\r\nContent-Type: " + rows.ContentType + "\r\nContent-Length: 1000000\r\n\r\n"
@@ -80,17 +78,12 @@ func attacks() []attack {
 	}
 }
 
-// manyHeaders returns the given number of headers with empty values. From Go 1.27 on, net/http rejects more than 500
-// headers. With such a version of Go, the function instead returns 490 headers of 100 bytes, so that the server still
-// has to hold them in memory.
-func manyHeaders(count int64, name func(i int64) string) string {
-	value := ""
-	if _, limited := reflect.TypeFor[http.Server]().FieldByName("MaxHeaderValueCount"); limited {
-		count = 490
-		value = strings.Repeat("a", 100)
-	}
+// manyHeaders returns 490 headers of 100 bytes. net/http rejects more than 500, and the server should have to hold
+// these in memory.
+func manyHeaders(name func(i int64) string) string {
+	value := strings.Repeat("a", 100)
 	var headers strings.Builder
-	for i := range count {
+	for i := range int64(490) {
 		headers.WriteString(name(i) + ":" + value + "\n")
 	}
 	return headers.String()

@@ -116,7 +116,7 @@ var otherNumbers = []string{
 	"**429**", "gets a 429", "HTTP 431", "a body 413", "HTTP/2", "prefer_http2", "its /64", "version 1 or 2", "port 9412",
 	"UTF-8", "UTF-16", "4,096 bits", "65,536 columns",
 	"about 10,000", "about 3,000 versions or 400 long aliases", "about 3.3 s", "about 2,000 small calls",
-	"less than 2 GB", "500 lines in a build with Go 1.27",
+	"less than 2 GB", "500 lines",
 	"HTTP/1.1", "a 503", "their 503", "`0s`", "3 s into the outage ends at 9 s, and the next at 27 s",
 }
 
