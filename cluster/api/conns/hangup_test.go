@@ -133,7 +133,7 @@ func TestSecondClientHelloCountsAsAHandshake(t *testing.T) {
 	Instrument(server.Config)
 	server.TLS = &tls.Config{
 		// The client's first ClientHello has no key share for this curve, which forces a HelloRetryRequest.
-		CurvePreferences: []tls.CurveID{tls.CurveP384},
+		CurvePreferences: []tls.CurveID{tls.CurveP521},
 		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 			if !hello.Conn.(*Conn).inHandshake.Load() {
 				t.Error("the server signs outside the queue of handshakes")

@@ -102,11 +102,11 @@ func printUsage(c *cobra.Command) error {
 	flags := SplitFlags(c)
 	ownTitle := "Flags"
 	for _, group := range flags.Groups {
-		section(group.Name(), group.FlagUsages())
+		section(group.Name(), cli.FlagUsages(group))
 		ownTitle = "Other flags"
 	}
-	section(ownTitle, flags.Own.FlagUsages())
-	section("Output flags", flags.Output.FlagUsages())
+	section(ownTitle, cli.FlagUsages(flags.Own))
+	section("Output flags", cli.FlagUsages(flags.Output))
 	section("Connection flags", connectionSummary(flags.Connection))
 	if c.HasAvailableSubCommands() {
 		fmt.Fprintf(&text, "Run \"%s COMMAND --help\" for the details of a command.\n", c.CommandPath())
@@ -119,11 +119,11 @@ func printUsage(c *cobra.Command) error {
 // them lists those, because the topic would not apply to it.
 func connectionSummary(flags *pflag.FlagSet) string {
 	if flags.Lookup("region") == nil || flags.Lookup("endpoint") == nil {
-		return flags.FlagUsages()
+		return cli.FlagUsages(flags)
 	}
 	region := pflag.NewFlagSet("", pflag.ContinueOnError)
 	region.AddFlag(flags.Lookup("region"))
-	return region.FlagUsages() + `  Run "meridian help connection" for the others.`
+	return cli.FlagUsages(region) + `  Run "meridian help connection" for the others.`
 }
 
 func usageLines(c *cobra.Command) string {

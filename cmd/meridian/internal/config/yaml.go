@@ -43,13 +43,16 @@ func yamlError(err error) *YAMLError {
 		first := mismatches.Errors[0]
 		return &YAMLError{first.Mark.Line, "expected " + wantedKind(first.Message)}
 	}
-	line := 1
-	text := err.Error()
-	if loadErr, ok := errors.AsType[*yaml.LoadError](err); ok {
-		line = max(loadErr.Mark.Line, 1)
-		text = loadErr.Message
+	invalid, ok := errors.AsType[*yaml.LoadError](err)
+	if !ok {
+		return &YAMLError{1, "invalid YAML: " + redactQuoted(err.Error())}
 	}
-	return &YAMLError{line, "invalid YAML: " + redactQuoted(text)}
+	text := "invalid YAML: " + redactQuoted(invalid.Message)
+	// The parser notices a bracket or quote that is not closed only on a later line.
+	if invalid.ContextMsg != "" && invalid.ContextMark.Line != invalid.Mark.Line {
+		text += fmt.Sprintf(" %s that begins on line %d", invalid.ContextMsg, invalid.ContextMark.Line)
+	}
+	return &YAMLError{max(invalid.Mark.Line, 1), text}
 }
 
 // wantedKind describes the expected kind of value, given the parser's message "cannot construct ... into TYPE".

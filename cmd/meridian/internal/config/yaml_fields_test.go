@@ -90,7 +90,7 @@ func TestConflictingFieldsAreRejected(t *testing.T) {
 		"entries: [{partner: {key_id: a, KeyId: b}}]":       "key_id is given twice",
 		`{"entries": [{"key_id": "a"}], "Entries": []}`:     "entries is given twice",
 		"entries: [&loop {partner: *loop}]":                 "contains itself",
-		"entries: [&loop {<<: *loop}]":                      "contains itself",
+		"entries: [&loop {<<: *loop}]":                      "cyclic merge alias",
 	} {
 		err := ParseYAMLFields([]byte(text), new(testFile), func(err error) { t.Errorf("%s: warning %v", text, err) })
 		if !strings.Contains(fmt.Sprint(err), want) {

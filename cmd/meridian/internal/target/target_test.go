@@ -205,8 +205,8 @@ regions:
 		}
 	}
 	for _, tc := range []struct{ text, want string }{
-		{"regions: [", "line 1: invalid YAML"},
-		{"regions:\n  - id: a\n\tca_file: x", "line 2: invalid YAML"},
+		{"regions: [", "line 2: invalid YAML"},
+		{"regions:\n  - id: a\n\tca_file: x", "line 3: invalid YAML"},
 		{"regions:\n  - id: a\n    endpoints: https://a", "line 3: expected a list"},
 		{"regions:\n  - id: [a]", "line 2: expected a string"},
 		{"regions: x", "line 1: expected a list"},

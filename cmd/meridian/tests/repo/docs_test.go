@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
 
+	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/command"
 	"meridian/cmd/meridian/internal/config"
 )
@@ -99,9 +100,9 @@ func TestCommandReferenceIsComplete(t *testing.T) {
 		t.Fatal(err)
 	}
 	page.WriteString("\n## Output flags\n")
-	block("text", command.SplitFlags(encrypt).Output.FlagUsages())
+	block("text", cli.FlagUsages(command.SplitFlags(encrypt).Output))
 	page.WriteString("\n## Connection flags\n")
-	block("text", command.SplitFlags(encrypt).Connection.FlagUsages())
+	block("text", cli.FlagUsages(command.SplitFlags(encrypt).Connection))
 
 	eachCommand(root, func(c *cobra.Command) {
 		if c == root {
@@ -112,12 +113,12 @@ func TestCommandReferenceIsComplete(t *testing.T) {
 		flags := command.SplitFlags(c)
 		var grouped string
 		for _, group := range flags.Groups {
-			grouped += group.Name() + ":\n" + group.FlagUsages() + "\n"
+			grouped += group.Name() + ":\n" + cli.FlagUsages(group) + "\n"
 		}
 		if grouped != "" {
 			grouped += "Other flags:\n"
 		}
-		block("text", strings.TrimSpace(c.UseLine()+"\n\n"+c.Long)+"\n\n"+grouped+flags.Own.FlagUsages())
+		block("text", strings.TrimSpace(c.UseLine()+"\n\n"+c.Long)+"\n\n"+grouped+cli.FlagUsages(flags.Own))
 		block("sh", regexp.MustCompile(`(?m)^  `).ReplaceAllString(c.Example, ""))
 		switch {
 		case c.HasSubCommands():
