@@ -1,12 +1,6 @@
 module meridian/ci/sdk-go-classic
 
-go 1.26.0
-
-require (
-	github.com/aliyun/alibaba-cloud-sdk-go v1.63.107
-	github.com/decred/dcrd/dcrec/secp256k1/v4 v4.4.1
-	github.com/emmansun/gmsm v0.41.1
-)
+go 1.27.3
 
 require (
 	github.com/jmespath/go-jmespath v0.4.0 // indirect
@@ -14,10 +8,15 @@ require (
 	github.com/modern-go/concurrent v0.0.0-20180306012644-bacd9c7ef1dd // indirect
 	github.com/modern-go/reflect2 v1.0.2 // indirect
 	github.com/opentracing/opentracing-go v1.2.1-0.20220228012449-10b1cf09e00b // indirect
-	golang.org/x/crypto v0.48.0 // indirect
-	gopkg.in/ini.v1 v1.67.0 // indirect
+	golang.org/x/crypto v0.62.0 // indirect
+	gopkg.in/ini.v1 v1.68.0 // indirect
 )
 
-require meridian/ci/sdktest v0.0.0
+require (
+	github.com/aliyun/alibaba-cloud-sdk-go v1.63.107
+	github.com/decred/dcrd/dcrec/secp256k1/v4 v4.4.1
+	github.com/emmansun/gmsm v0.45.7
+	meridian/ci/sdktest v0.0.0
+)
 
 replace meridian/ci/sdktest => ../sdktest

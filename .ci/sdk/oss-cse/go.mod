@@ -1,11 +1,6 @@
 module meridian/ci/oss-cse
 
-go 1.26.0
-
-require (
-	github.com/aliyun/alibaba-cloud-sdk-go v1.63.107
-	github.com/aliyun/aliyun-oss-go-sdk v3.0.2+incompatible
-)
+go 1.27.3
 
 require (
 	github.com/jmespath/go-jmespath v0.4.0 // indirect
@@ -14,9 +9,13 @@ require (
 	github.com/modern-go/reflect2 v1.0.2 // indirect
 	github.com/opentracing/opentracing-go v1.2.1-0.20220228012449-10b1cf09e00b // indirect
 	golang.org/x/time v0.16.0 // indirect
-	gopkg.in/ini.v1 v1.67.0 // indirect
+	gopkg.in/ini.v1 v1.68.0 // indirect
 )
 
-require meridian/ci/sdktest v0.0.0
+require (
+	github.com/aliyun/alibaba-cloud-sdk-go v1.63.107
+	github.com/aliyun/aliyun-oss-go-sdk v3.0.2+incompatible
+	meridian/ci/sdktest v0.0.0
+)
 
 replace meridian/ci/sdktest => ../sdktest
