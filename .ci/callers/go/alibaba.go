@@ -5,7 +5,7 @@ package main
 import (
 	"encoding/base64"
 
-	kms "github.com/alibabacloud-go/kms-20160120/v3/client"
+	kms "github.com/alibabacloud-go/kms-20160120/v4/client"
 )
 
 // caller makes its calls with the recipe for Alibaba Cloud's SDK.

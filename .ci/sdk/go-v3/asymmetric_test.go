@@ -16,7 +16,7 @@ import (
 	"math/big"
 	"net/http"
 
-	kms "github.com/alibabacloud-go/kms-20160120/v3/client"
+	kms "github.com/alibabacloud-go/kms-20160120/v4/client"
 	"github.com/alibabacloud-go/tea/tea"
 	"github.com/tjfoc/gmsm/sm2"
 	smx509 "github.com/tjfoc/gmsm/x509"

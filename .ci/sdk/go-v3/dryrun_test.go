@@ -3,7 +3,7 @@ package v3
 import (
 	"net/http"
 
-	kms "github.com/alibabacloud-go/kms-20160120/v3/client"
+	kms "github.com/alibabacloud-go/kms-20160120/v4/client"
 	"github.com/alibabacloud-go/tea/tea"
 )
 

@@ -5,14 +5,13 @@ import (
 	"slices"
 	"time"
 
-	kms "github.com/alibabacloud-go/kms-20160120/v3/client"
+	kms "github.com/alibabacloud-go/kms-20160120/v4/client"
 	"github.com/alibabacloud-go/tea/tea"
 )
 
 const unknownID = "00000000-0000-4000-8000-000000000000"
 
-// testKeys creates a key, describes and lists it, and changes its state. The SDK's type lacks the parameter
-// KeyStorageMechanism, so testUntypedRequests sends that.
+// testKeys creates a key, describes and lists it, and changes its state.
 func testKeys(c, _ *caller) {
 	created := c.createKey(&kms.CreateKeyRequest{Description: tea.String("first & <second>")})
 	key := tea.StringValue(created.KeyId)
@@ -32,6 +31,7 @@ func testKeys(c, _ *caller) {
 	}
 	c.subtest("list and filter", func() { c.checkListKeys(key) })
 	c.subtest("states", func() { c.checkKeyStates(key) })
+	c.createKey(&kms.CreateKeyRequest{KeyStorageMechanism: tea.String("Internal")})
 	wantError(c, (*kms.Client).CreateKey, &kms.CreateKeyRequest{ProtectionLevel: tea.String("HSM")},
 		http.StatusBadRequest, "Unsupported.ProtectionLevel")
 	wantError(c, (*kms.Client).CreateKey, &kms.CreateKeyRequest{DKMSInstanceId: tea.String("kst-1")},

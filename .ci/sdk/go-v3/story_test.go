@@ -1,5 +1,5 @@
 // Package v3 tests two regions with Alibaba Cloud's unmodified current Go SDK,
-// github.com/alibabacloud-go/kms-20160120/v3: over HTTP and HTTPS, and with both signature versions.
+// github.com/alibabacloud-go/kms-20160120/v4: over HTTP and HTTPS, and with both signature versions.
 package v3
 
 import (
@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	kms "github.com/alibabacloud-go/kms-20160120/v3/client"
+	kms "github.com/alibabacloud-go/kms-20160120/v4/client"
 	"github.com/alibabacloud-go/tea/tea"
 
 	"meridian/ci/sdktest"

@@ -38,11 +38,11 @@ func testUntypedRequests(c, _ *caller) {
 			}
 		}
 	}
-	c.checkParametersWithoutFields(key)
+	c.checkOtherRequests(key)
 }
 
-// checkParametersWithoutFields sends parameters for which the SDK's types have no field, and an unsupported method.
-func (c *caller) checkParametersWithoutFields(key string) {
+// checkOtherRequests protects a key as Terraform does, and sends an unsupported parameter and an unsupported method.
+func (c *caller) checkOtherRequests(key string) {
 	c.Helper()
 	query := requestStyle{"POST", "query"}
 	c.callUntyped(query, "SetDeletionProtection", map[string]string{"KeyId": key, "EnableDeletionProtection": "true"})
@@ -50,7 +50,6 @@ func (c *caller) checkParametersWithoutFields(key string) {
 		c.Errorf(`deletion protection %s; want "Enabled"`, got)
 	}
 	c.callUntyped(query, "SetDeletionProtection", map[string]string{"KeyId": key, "EnableDeletionProtection": "false"})
-	c.callUntyped(query, "CreateKey", map[string]string{"KeyStorageMechanism": "Internal"})
 	_, err := c.send(query, "GenerateDataKey", map[string]string{"KeyId": key, "Recipient": `{"a":"b"}`})
 	c.checkError("Recipient", err, http.StatusBadRequest, "UnsupportedOperation")
 	_, err = c.send(requestStyle{"PUT", "query"}, "DescribeRegions", nil)

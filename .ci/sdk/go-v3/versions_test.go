@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	kms "github.com/alibabacloud-go/kms-20160120/v3/client"
+	kms "github.com/alibabacloud-go/kms-20160120/v4/client"
 	"github.com/alibabacloud-go/tea/tea"
 )
 
@@ -104,8 +104,8 @@ func (c *caller) wantRotation(key, state string, interval time.Duration) {
 	}
 }
 
-// testDeletionProtection checks that a protected key cannot be scheduled for deletion. The SDK's request type can name
-// the key only by its ARN. Terraform sends a KeyId instead, which testUntypedRequests covers.
+// testDeletionProtection checks that a protected key cannot be scheduled for deletion. It names the key by its ARN.
+// Terraform sends a KeyId instead, which testUntypedRequests covers.
 func testDeletionProtection(c, _ *caller) {
 	created := c.createKey(&kms.CreateKeyRequest{})
 	for range c.clients {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	openapiutil "github.com/alibabacloud-go/darabonba-openapi/v2/utils"
-	kms "github.com/alibabacloud-go/kms-20160120/v3/client"
+	kms "github.com/alibabacloud-go/kms-20160120/v4/client"
 	"github.com/aliyun/credentials-go/credentials"
 
 	"meridian/ci/sdktest"
