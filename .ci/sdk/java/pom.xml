@@ -6,13 +6,18 @@
   <artifactId>sdks</artifactId>
   <version>0</version>
 
+  <properties>
+    <!-- AWS's modules must all have the version of kms. -->
+    <aws.version>2.59.7</aws.version>
+  </properties>
+
   <!-- The SDKs leave these versions open, or ask for one that does not match the rest. -->
   <dependencyManagement>
     <dependencies>
       <dependency>
         <groupId>com.aliyun</groupId>
         <artifactId>tea</artifactId>
-        <version>1.4.2</version>
+        <version>1.4.3</version>
       </dependency>
       <dependency>
         <groupId>com.aliyun</groupId>
@@ -27,13 +32,12 @@
       <dependency>
         <groupId>software.amazon.awssdk</groupId>
         <artifactId>dynamodb</artifactId>
-        <version>2.59.7</version>
+        <version>${aws.version}</version>
       </dependency>
     </dependencies>
   </dependencyManagement>
 
   <dependencies>
-    <!-- First, so that it precedes the older Bouncy Castle that kms20160120 brings. -->
     <dependency>
       <groupId>org.bouncycastle</groupId>
       <artifactId>bcprov-jdk18on</artifactId>
@@ -42,7 +46,7 @@
     <dependency>
       <groupId>com.aliyun</groupId>
       <artifactId>kms20160120</artifactId>
-      <version>1.2.3</version>
+      <version>2.3.2</version>
     </dependency>
     <dependency>
       <groupId>com.aliyun</groupId>
@@ -62,12 +66,12 @@
     <dependency>
       <groupId>software.amazon.awssdk</groupId>
       <artifactId>kms</artifactId>
-      <version>2.59.7</version>
+      <version>${aws.version}</version>
     </dependency>
     <dependency>
       <groupId>software.amazon.awssdk</groupId>
       <artifactId>apache5-client</artifactId>
-      <version>2.59.7</version>
+      <version>${aws.version}</version>
     </dependency>
     <dependency>
       <groupId>com.amazonaws</groupId>
@@ -80,4 +84,34 @@
       <version>1.11.0</version>
     </dependency>
   </dependencies>
+
+  <build>
+    <plugins>
+      <plugin>
+        <artifactId>maven-enforcer-plugin</artifactId>
+        <version>3.8.0</version>
+        <executions>
+          <execution>
+            <goals>
+              <goal>enforce</goal>
+            </goals>
+            <configuration>
+              <rules>
+                <requireJavaVersion>
+                  <version>[25,)</version>
+                </requireJavaVersion>
+                <requireMavenVersion>
+                  <version>[3.10,)</version>
+                </requireMavenVersion>
+              </rules>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
+      <plugin>
+        <artifactId>maven-dependency-plugin</artifactId>
+        <version>3.11.0</version>
+      </plugin>
+    </plugins>
+  </build>
 </project>
