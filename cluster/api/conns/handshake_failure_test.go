@@ -50,8 +50,8 @@ func TestHandshakeFailureTellsRejectionsFromHealthChecks(t *testing.T) {
 			_ = tls.Client(&helloOnly{Conn: c, instead: func() {}}, trusting).Handshake()
 		}, HungUp},
 		"HTTP client that closes after the handshake": {handshake(forHTTP), HungUp},
-		"TLS health check":                            {handshake(trusting), ""},
-		"TCP health check":                            {func(*net.TCPConn) {}, NoHello},
+		"TLS health check": {handshake(trusting), ""},
+		"TCP health check": {func(*net.TCPConn) {}, NoHello},
 		"old TLS version": {
 			handshake(&tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS10}),
 			OtherFailure,

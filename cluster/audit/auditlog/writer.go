@@ -113,15 +113,17 @@ type openFile struct {
 
 // writeFailure is a disk error that stays in effect until repair succeeds.
 type writeFailure struct {
-	error
+	cause    error
 	since    time.Time
 	after    uint64        // number of the last record written before the error
 	rejected atomic.Uint64 // records rejected since then
 }
 
-func (f *writeFailure) Unwrap() error { return f.error }
+func (f *writeFailure) Error() string { return f.cause.Error() }
 
-func (f *writeFailure) isHang() bool { return f != nil && errors.Is(f.error, errWriteHangs) }
+func (f *writeFailure) Unwrap() error { return f.cause }
+
+func (f *writeFailure) isHang() bool { return f != nil && errors.Is(f.cause, errWriteHangs) }
 
 // writeMode says what happens to a record while the disk is failing, and whether the record is substantive.
 type writeMode uint8
@@ -151,7 +153,7 @@ func (w *writer) add(body Fields, mode writeMode) (ticket uint64, err error) {
 	defer w.mu.Unlock()
 	for {
 		mustWait := w.paused || len(w.pending.text) >= maxGroupBytes
-		if f := w.failure.Load(); f != nil && (mode == modeReject || mustWait || f.error == ErrClosed) {
+		if f := w.failure.Load(); f != nil && (mode == modeReject || mustWait || f.cause == ErrClosed) {
 			f.rejected.Add(1)
 			return 0, f
 		}
@@ -317,7 +319,7 @@ func (w *writer) fail(err error) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f := &writeFailure{
-		error: fmt.Errorf("cannot write the audit log: %w", err),
+		cause: fmt.Errorf("cannot write the audit log: %w", err),
 		since: w.log.cfg.Now(),
 		after: w.end.lastRecord,
 	}

@@ -106,7 +106,7 @@ func (w *writer) repair() error {
 	w.writeMu.Lock()
 	defer w.writeMu.Unlock()
 	f := w.failure.Load()
-	if f == nil || f.error == ErrClosed {
+	if f == nil || f.cause == ErrClosed {
 		return nil
 	}
 	for _, file := range w.openFiles() {
@@ -181,7 +181,7 @@ func (w *writer) close() (err error) {
 	w.writeMu.Lock()
 	defer w.writeMu.Unlock()
 	w.mu.Lock()
-	w.failure.Store(&writeFailure{error: ErrClosed})
+	w.failure.Store(&writeFailure{cause: ErrClosed})
 	w.mu.Unlock()
 	w.changed.Broadcast()
 	for _, f := range w.openFiles() {

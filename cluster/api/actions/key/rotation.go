@@ -34,13 +34,13 @@ func handleUpdateRotationPolicy(ctx context.Context, c *actions.Call) error {
 	return changeKey(ctx, c, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
 		body := &storepb.UpdateRotationPolicy{KeyId: actions.IDBytes(id), IntervalMs: milliseconds}
 		return &storepb.Command{
-				Body: &storepb.Command_UpdateRotationPolicy{UpdateRotationPolicy: body},
-			}, actions.ResultErrors{
-				storepb.Code_UNSUPPORTED_ORIGIN: errUnsupportedOrigin(c, id, actions.OriginExternal),
-				storepb.Code_UNSUPPORTED_SPEC: wire.NewError(
-					protocol.CodeUnsupportedOperation, c.Action.Name, "key "+id.String()+" is a key pair or an HMAC key, which is never rotated on a schedule",
-				),
-			}
+			Body: &storepb.Command_UpdateRotationPolicy{UpdateRotationPolicy: body},
+		}, actions.ResultErrors{
+			storepb.Code_UNSUPPORTED_ORIGIN: errUnsupportedOrigin(c, id, actions.OriginExternal),
+			storepb.Code_UNSUPPORTED_SPEC: wire.NewError(
+				protocol.CodeUnsupportedOperation, c.Action.Name, "key "+id.String()+" is a key pair or an HMAC key, which is never rotated on a schedule",
+			),
+		}
 	})
 }
 
