@@ -9,7 +9,7 @@ import (
 	"log"
 	"time"
 
-	kms "github.com/alibabacloud-go/kms-20160120/v3/client"
+	kms "github.com/alibabacloud-go/kms-20160120/v4/client"
 )
 
 func create(client *kms.Client) (string, error) {

@@ -73,7 +73,7 @@ const snippets = `With TLS, as in production. Run this in your shell first, and 
 
     eval "$(meridian dev env --region {{.Region}})"
 
-Go (github.com/alibabacloud-go/kms-20160120/v3): go mod init example.com/kms && go mod tidy && go run .
+Go (github.com/alibabacloud-go/kms-20160120/v4): go mod init example.com/kms && go mod tidy && go run .
 
 {{program "go-v3.go"}}
 Go, the classic SDK (github.com/aliyun/alibaba-cloud-sdk-go): run it the same way
