@@ -164,6 +164,8 @@ func TestMistakesAreReportedWithTheirLocation(t *testing.T) {
 			want: `meridian.yaml:19: a second YAML document begins after ---: merge the documents into one`},
 		{name: "secret for an anchor", old: "secret: file://root.secret", new: "secret: *hunter2-is-not-repeated",
 			want: `meridian.yaml:13: invalid YAML: unknown anchor … referenced`},
+		{name: "secret with a quote for an anchor", old: "secret: file://root.secret", new: "secret: *h'unter2",
+			want: `meridian.yaml:13: invalid YAML: unknown anchor … referenced`},
 		{name: "held too long", set: []string{"raft.hold=31s"},
 			want: `--set raft.hold: raft.hold is 31s; must be at most 30s`},
 		{name: "value for names", old: "dial: { hz-2: 127.0.0.1:7411 }", new: "dial: 127.0.0.1:7411",

@@ -76,7 +76,7 @@ func redactQuoted(text string) string {
 		if quote != '\'' && quote != '"' && quote != '`' {
 			continue
 		}
-		if i+2 < len(text) && text[i+2] == quote {
+		if word, _, _ := strings.Cut(text[i:], " "); len(word) == 3 && word[2] == quote {
 			i += 2
 			continue
 		}

@@ -128,6 +128,16 @@ func TestYAMLQuotesOnlyTextsThatNeedIt(t *testing.T) {
 	}
 }
 
+// Scripts search the output line by line.
+func TestYAMLKeepsALongTextOnOneLine(t *testing.T) {
+	text := strings.Repeat("long ", 100) + "text"
+	want := "description: " + text + "\n"
+	var got strings.Builder
+	if err := writeYAML(&got, map[string]string{"description": text}); err != nil || got.String() != want {
+		t.Errorf("got %q, %v; want %q", got.String(), err, want)
+	}
+}
+
 // A YAML 1.1 parser reads 1e-7 as a string, so the output must be 1.0e-7.
 func TestYAMLNumbersWithAnExponentHaveADot(t *testing.T) {
 	var got strings.Builder

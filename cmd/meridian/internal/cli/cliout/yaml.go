@@ -27,9 +27,11 @@ func writeYAML(w io.Writer, v any) error {
 	}
 	var b bytes.Buffer
 	defer func() { clear(b.Bytes()) }()
-	e := yaml.NewEncoder(&b)
-	e.SetIndent(2)
-	if err := e.Encode(node); err != nil {
+	e, err := yaml.NewDumper(&b, yaml.WithV3Defaults(), yaml.WithIndent(2), yaml.WithLineWidth(-1))
+	if err != nil {
+		return err
+	}
+	if err := e.Dump(node); err != nil {
 		return err
 	}
 	if err := e.Close(); err != nil {
