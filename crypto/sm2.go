@@ -74,10 +74,7 @@ func (p *sm2Public) verify(_ SignatureScheme, digest, signature []byte) bool {
 }
 
 // Encryption and decryption implement GB/T 32918.4 on top of the library's arithmetic, because the library's own
-// versions (v0.41.1) have two bugs. After an all-zero mask forces a retry, the library produces a ciphertext that
-// cannot be decrypted. It also rejects a ciphertext whose C2 is all zeros, although the standard rejects only an
-// all-zero mask. Each bug affects one in 256 one-byte plaintexts. In addition, the library accepts ciphertext formats
-// that the API does not have.
+// decryption accepts ciphertext formats that the API does not have.
 
 // encrypt implements GB/T 32918.4 section 6.1. It retries with a new ephemeral key if the mask is all zeros.
 func (p *sm2Public) encrypt(_ EncryptionScheme, plaintext []byte) ([]byte, error) {

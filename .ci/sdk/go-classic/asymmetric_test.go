@@ -195,17 +195,12 @@ func (k keyPair) checkEncryption(c *caller, a algorithm) {
 		if len(encrypted) != want {
 			c.Errorf("%s: %d bytes encrypt to %d bytes, want %d", a.name, len(text), len(encrypted), want)
 		}
-		// The ciphertext is listed twice, so that each of the two other nodes decrypts it.
-		ciphertexts := [][]byte{encrypted, encrypted}
-		// Also encrypt locally with the public key. Skip that for a one-byte plaintext with SM2: for such a plaintext, the
-		// library gmsm v0.41.1 produces an undecryptable ciphertext once in 256 times.
-		if len(text) > 1 || a.name != "SM2PKE" {
-			external, err := k.public.encrypt(a.name, text)
-			if err != nil {
-				c.Fatal(err)
-			}
-			ciphertexts = append(ciphertexts, external)
+		external, err := k.public.encrypt(a.name, text)
+		if err != nil {
+			c.Fatal(err)
 		}
+		// The region's ciphertext is listed twice, so that each of the two other nodes decrypts it.
+		ciphertexts := [][]byte{encrypted, encrypted, external}
 		for _, ciphertext := range ciphertexts {
 			request := k.decryptRequest(a.name, ciphertext)
 			got := c.decode(must(c, c.client.AsymmetricDecrypt, request.RpcRequest, request).Plaintext)
