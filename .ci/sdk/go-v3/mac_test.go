@@ -17,7 +17,9 @@ func testMACs(c, _ *caller) {
 	for message, want := range map[string]bool{"hello": true, "other": false} {
 		for range c.clients {
 			got := must(c, (*kms.Client).VerifyMac,
-				&kms.VerifyMacRequest{KeyId: key, Algorithm: algorithm, Message: encode([]byte(message)), Mac: mac}).Body
+				&kms.VerifyMacRequest{
+					KeyId: key, Algorithm: algorithm, Message: encode([]byte(message)), Mac: mac,
+				}).Body
 			if got.Value == nil || *got.Value != want {
 				c.Errorf("VerifyMac of %s returns %v, want Value = %t", message, got, want)
 			}
