@@ -50,7 +50,7 @@ type Exec struct {
 	grace      time.Duration // time that the writer gets to exit
 	stallDelay time.Duration // time until the first call of OnStall
 
-	launcher   launcher
+	launcher   *launcher // shared with the stores from Again
 	reader     *process
 	rows       rowfile.Format
 	ids        hash.Hash // of the ids read so far
@@ -66,15 +66,14 @@ func New(command string, env []string, columns rowfile.Columns, stderr io.Writer
 	if _, file := stderr.(*os.File); !file {
 		stderr = &syncWriter{to: stderr} // each process writes through its own goroutine
 	}
-	return &Exec{
-		launcher: launcher{command: command, env: env, stderr: stderr}, columns: columns, grace: exitGrace,
-		stallDelay: remote.FirstWarningDelay,
-	}
+	return newExec(&launcher{command: command, env: env, stderr: stderr}, columns)
 }
 
-// Again returns a new store for the same program.
-func (e *Exec) Again() *Exec {
-	return New(e.launcher.command, e.launcher.env, e.columns, e.launcher.stderr)
+// Again returns a new store for the same program. Kill on either store ends the processes of both.
+func (e *Exec) Again() *Exec { return newExec(e.launcher, e.columns) }
+
+func newExec(l *launcher, columns rowfile.Columns) *Exec {
+	return &Exec{launcher: l, columns: columns, grace: exitGrace, stallDelay: remote.FirstWarningDelay}
 }
 
 // Begin starts the reader, skips the rows that earlier starts have processed, and starts the writer. When ctx is done,
@@ -122,8 +121,8 @@ func (e *Exec) startWrite() (err error) {
 	return nil
 }
 
-// Kill kills both processes and their descendants, and prevents new ones from starting. Use it when this process is
-// about to exit.
+// Kill kills all processes of the program and their descendants, and prevents new ones from starting. Use it when this
+// process is about to exit.
 func (e *Exec) Kill() { e.launcher.kill() }
 
 // idCheckedRows rejects the rows whose id a program could not acknowledge.

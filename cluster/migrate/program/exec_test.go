@@ -20,6 +20,7 @@ import (
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/migratetest"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/store/storetest/must"
 	"meridian/store/storetest/tier"
 )
 
@@ -435,6 +436,25 @@ func TestExecKill(t *testing.T) {
 	s.check(0)
 	if _, err := e.launcher.start("read", false); !errors.Is(err, migrate.ErrStopped) {
 		t.Errorf("starting a program after Kill: %v; want migrate.ErrStopped", err)
+	}
+}
+
+// A run reads its rows again through a second store. Kill on the first store must reach the readers of that one too.
+func TestKillCoversTheStoresFromAgain(t *testing.T) {
+	first := New(`echo '{"id":"1","ciphertext":"YQ=="}'; exec sleep 60 #`, nil, rowfile.DefaultColumns, os.Stderr)
+	second := first.Again()
+	rows, err := second.Rows(t.Context())
+	must.OK(t, err)
+	defer func() { must.OK(t, second.Close()) }()
+	_, err = rows.Next()
+	must.OK(t, err)
+
+	first.Kill()
+	if _, err := rows.Next(); err == nil || !strings.Contains(err.Error(), "signal: killed") {
+		t.Errorf("reading after Kill: %v; want the reader to be killed", err)
+	}
+	if _, err := first.Again().Rows(t.Context()); !errors.Is(err, migrate.ErrStopped) {
+		t.Errorf("starting a reader after Kill: %v; want migrate.ErrStopped", err)
 	}
 }
 

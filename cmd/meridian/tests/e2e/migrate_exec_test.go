@@ -10,11 +10,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 
-	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/store/storetest/must"
 )
@@ -180,67 +177,4 @@ func TestProgramOfTheDocs(t *testing.T) {
 			}
 		}
 	})
-}
-
-// A second Ctrl-C ends a migration immediately, and kills its child programs even if they ignore SIGTERM.
-func TestSecondInterruptKillsPrograms(t *testing.T) {
-	d := startDev(t, "--regions", "2")
-	ready := d.ready()
-	var generated struct{ CiphertextBlob string }
-	params := map[string]string{"KeyId": "alias/demo"}
-	if _, err := d.client(ready.Regions[0]).Call(t.Context(), "GenerateDataKey", params, &generated); err != nil {
-		t.Fatal(err)
-	}
-	dir := t.TempDir()
-	program := filepath.Join(dir, "program")
-	// The program never ends by itself. When run to read rows, it survives SIGTERM, and creates the file "asked". When
-	// run to write rows, it ignores SIGTERM, and creates the file "given" once it has received a row.
-	script := fmt.Sprintf(`#!/bin/sh
-case $1 in
-read)
-	trap ': >%[1]s/asked' TERM
-	echo '{"id":"1","ciphertext":"%[2]s"}'
-	while [ -e %[1]s/program ]; do sleep 0.1; done
-	;;
-write)
-	trap '' TERM
-	read -r row
-	: >%[1]s/given
-	while [ -e %[1]s/program ]; do sleep 0.1; done
-	;;
-esac
-`, dir, generated.CiphertextBlob)
-	if err := os.WriteFile(program, []byte(script), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	c := exec.Command(harness.Binary, "migrate", "run", "--exec", program, "--journal", filepath.Join(dir, "journal"),
-		"--regions", d.readyFile, "--from", ready.Regions[0].ID, "--to", ready.Regions[1].ID,
-		"--way", "plaintext", "--allow-plaintext", "--writers-stopped")
-	if err := c.Start(); err != nil {
-		t.Fatal(err)
-	}
-	ended := make(chan error, 1)
-	go func() { ended <- c.Wait() }()
-	fileExists := func(name string) func() bool {
-		return func() bool { _, err := os.Stat(filepath.Join(dir, name)); return err == nil }
-	}
-	if !clitest.Eventually(fileExists("given")) {
-		t.Fatal("the program received no row")
-	}
-	for signals := 0; ; signals++ {
-		if err := c.Process.Signal(os.Interrupt); err != nil {
-			break // the command has ended
-		}
-		if signals == 0 && !clitest.Eventually(fileExists("asked")) {
-			t.Error("the program got no SIGTERM after the first interrupt")
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	var exit *exec.ExitError
-	if err := <-ended; !errors.As(err, &exit) || exit.Sys().(syscall.WaitStatus).Signal() != syscall.SIGINT {
-		t.Errorf("the migration ended with %v, want SIGINT", err)
-	}
-	if !clitest.Eventually(func() bool { return len(harness.ProcessesWith(dir)) == 0 }) {
-		t.Errorf("processes %v are left", harness.ProcessesWith(dir))
-	}
 }

@@ -74,13 +74,6 @@ func (f *execFlags) newStore(
 	return e, nil
 }
 
-// again returns another store for the program that newStore has prepared.
-func (f *execFlags) again() *program.Exec {
-	e := f.started.Load().Again()
-	f.started.Store(e)
-	return e
-}
-
 // warnStalled returns a callback that reports a stalled program on standard error, or nil with --quiet.
 func warnStalled(p *cliout.Printer) func(program.Stall) {
 	if p.Quiet {

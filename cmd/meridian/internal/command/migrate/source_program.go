@@ -64,7 +64,7 @@ func (s *programSource) configure(p *cliout.Printer, f *runFlags, _ *rowInput, c
 // finishRun has the program print its rows once more, and counts those that still need the source. The count
 // does not decide the exit code, because a program may write the moved rows to another place than it reads from.
 func (s *programSource) finishRun(ctx context.Context, p *cliout.Printer, f *runFlags, cfg migrate.Config) {
-	e := s.flags.again()
+	e := s.running.Again()
 	rows, err := e.Rows(ctx)
 	var check migrate.Check
 	if err == nil {
