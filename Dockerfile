@@ -1,6 +1,6 @@
 # Builds the same image as deploy/package, with only Docker: docker build -t meridian .
 # Podman and Buildah need --format docker to keep the health check.
-ARG GO_IMAGE=golang:1.27
+ARG GO_IMAGE=golang:1.27.5
 FROM $GO_IMAGE AS build
 WORKDIR /src
 COPY . .

@@ -1,7 +1,7 @@
 module meridian
 
 // With the standard library of an earlier patch, a caller may be able to crash the server.
-go 1.27.3
+go 1.27.5
 
 require (
 	filippo.io/age v1.4.0

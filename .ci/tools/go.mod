@@ -1,6 +1,6 @@
 module meridian/ci/tools
 
-go 1.27.3
+go 1.27.5
 
 tool (
 	golang.org/x/exp/cmd/apidiff

@@ -1,6 +1,6 @@
 module meridian/ci/sdk-aws
 
-go 1.27.3
+go 1.27.5
 
 require (
 	github.com/aws/aws-sdk-go-v2/credentials v1.22.9 // indirect

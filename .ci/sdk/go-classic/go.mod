@@ -1,6 +1,6 @@
 module meridian/ci/sdk-go-classic
 
-go 1.27.3
+go 1.27.5
 
 require (
 	github.com/jmespath/go-jmespath v0.4.0 // indirect

@@ -1,6 +1,6 @@
 module meridian/ci/kms-wrapping
 
-go 1.27.3
+go 1.27.5
 
 require (
 	github.com/hashicorp/go-secure-stdlib/parseutil v0.2.0 // indirect

@@ -1,6 +1,6 @@
 module meridian/ci/oss-cse
 
-go 1.27.3
+go 1.27.5
 
 require (
 	github.com/jmespath/go-jmespath v0.4.0 // indirect

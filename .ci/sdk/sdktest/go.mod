@@ -1,3 +1,3 @@
 module meridian/ci/sdktest
 
-go 1.27.3
+go 1.27.5

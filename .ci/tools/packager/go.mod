@@ -1,6 +1,6 @@
 module meridian/ci/packager
 
-go 1.27.4
+go 1.27.5
 
 require (
 	github.com/CycloneDX/cyclonedx-go v0.12.0
