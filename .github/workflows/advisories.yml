@@ -20,7 +20,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@7a3fe6cf4cb3a834922a1244abfce67bcef6a0c5 # v6.2.0
         with:
-          go-version: "1.27.5"
+          go-version: "~1.27.5"
           check-latest: true
       - run: go install -C .ci/tools golang.org/x/vuln/cmd/govulncheck
       - run: govulncheck ./...
