@@ -17,9 +17,8 @@ import (
 var ErrAnotherRegion = errors.New("the endpoints belong to another region")
 
 // Identify detects whether the region runs Meridian and, if so, checks that it has the configured id. The id goes
-// unchecked for another service, for an older release, and for a region that responds with status 403, which counts as
-// Meridian. Call Identify once, before the first row. It returns [ErrAnotherRegion], a [*NoResponseError], or a
-// connection error.
+// unchecked for another service, and for a region that responds with status 403, which counts as Meridian. Call
+// Identify once, before the first row. It returns [ErrAnotherRegion], a [*NoResponseError], or a connection error.
 func (r *Region) Identify(ctx context.Context) error {
 	_, err := fetchTransportKey(ctx, r, map[string]string{protocol.ParamProbe: "true"})
 	var apiErr *client.Error

@@ -43,8 +43,8 @@ func (t nativeTransport) params(side, region string) map[string]string {
 	return map[string]string{side: region, "TransportKeyVersion": strconv.FormatUint(uint64(t.version), 10)}
 }
 
-// fetchTransportKey calls GetTransportKey and checks that the region has the configured id, if it reports one. It
-// returns [ErrNotMeridian] if the region lacks the action. params may be nil.
+// fetchTransportKey calls GetTransportKey and checks that the region has the configured id. It returns
+// [ErrNotMeridian] if the region lacks the action. params may be nil.
 func fetchTransportKey(ctx context.Context, r *Region, params map[string]string) (nativeTransport, error) {
 	var k client.GetTransportKeyResponse
 	err := r.CallExtension(ctx, protocol.ActionGetTransportKey, params, &k)
@@ -55,7 +55,7 @@ func fetchTransportKey(ctx context.Context, r *Region, params map[string]string)
 	if err != nil {
 		return nativeTransport{}, err
 	}
-	if k.RegionID != "" && k.RegionID != r.ID { // older releases omit RegionId
+	if k.RegionID != r.ID {
 		return nativeTransport{}, fmt.Errorf(
 			"%w: the endpoints of %s respond as %s; fix the regions file", ErrAnotherRegion, r.ID, k.RegionID,
 		)
