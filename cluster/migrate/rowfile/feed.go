@@ -96,11 +96,14 @@ func (f *Feed) peek(n int) []byte {
 // peekLines returns the buffered, unconsumed bytes. It first reads until they contain n lines or maxLineBytes, or the
 // input ends.
 func (f *Feed) peekLines(n int) []byte {
-	for bytes.Count(f.buffer[f.at:f.end], []byte{f.lineEnd}) < n && f.err == nil && f.end-f.at < maxLineBytes {
+	for bytes.Count(f.buffered(), []byte{f.lineEnd}) < n && f.err == nil && f.end-f.at < maxLineBytes {
 		f.fill()
 	}
-	return f.buffer[f.at:f.end]
+	return f.buffered()
 }
+
+// buffered returns the input that has been read but not consumed.
+func (f *Feed) buffered() []byte { return f.buffer[f.at:f.end] }
 
 // peekText is like peekLines for the first line that is not blank, and omits the leading blanks.
 func (f *Feed) peekText() []byte {

@@ -6,6 +6,8 @@ import (
 	"io"
 	"regexp"
 	"unsafe"
+
+	"meridian/store/textfile"
 )
 
 // blank holds the characters that may surround an object. Concatenated files have a byte order mark on any line.
@@ -14,7 +16,8 @@ const blank = byteOrderMark + " \t\r\n"
 // ObjectReader reads JSON objects, one per line, without interpreting their fields. It accepts the same input as
 // [JSONLines].
 type ObjectReader struct {
-	lines *JSONLines
+	lines    *JSONLines
+	previous []Field // of the last object, whose names the next one usually repeats
 }
 
 // Object is one line of an [ObjectReader].
@@ -34,10 +37,10 @@ func (o *Object) Wipe() { clear(o.text) }
 
 // Field is one field of an [Object].
 type Field struct {
-	Name  string // decoded
-	Text  []byte // the name, the colon and the value, as they appear in the line
-	Value []byte // raw JSON
-
+	Name   string // decoded
+	Folded string // the name after [textfile.FoldName]
+	Text   []byte // the name, the colon and the value, as they appear in the line
+	Value  []byte // raw JSON
 }
 
 // Unquote returns the decoded value, and whether it is a string.
@@ -71,8 +74,7 @@ var tableHeader = regexp.MustCompile(`(?i)^([^{}]*[,;\t])?[ "]*(plain|cipher)tex
 
 // Ready reports whether the next object has been read already, so that Next does not wait for input.
 func (r *ObjectReader) Ready() bool {
-	buffered := r.lines.input.peekLines(0)
-	return bytes.IndexByte(bytes.TrimLeft(buffered, blank), '\n') >= 0
+	return bytes.IndexByte(bytes.TrimLeft(r.lines.input.buffered(), blank), '\n') >= 0
 }
 
 // Next returns the next object, or [io.EOF] after the last. It skips blank lines. A malformed line is returned with Err
@@ -116,8 +118,19 @@ func (r *ObjectReader) parse(text []byte) *Object {
 	end := 0 // of the previous field
 	for i, m := range split.fields {
 		start := end + bytes.IndexByte(o.text[end:], '"')
-		o.Fields[i] = Field{Name: string(m.name), Text: o.text[start:m.to], Value: m.value}
+		name, folded := r.fieldName(i, m.name)
+		o.Fields[i] = Field{Name: name, Folded: folded, Text: o.text[start:m.to], Value: m.value}
 		end = m.to
 	}
+	r.previous = o.Fields
 	return o
+}
+
+// fieldName returns the name of the field at position i, and its folded form.
+func (r *ObjectReader) fieldName(i int, text []byte) (name, folded string) {
+	if i < len(r.previous) && r.previous[i].Name == string(text) {
+		return r.previous[i].Name, r.previous[i].Folded
+	}
+	name = string(text)
+	return name, textfile.FoldName(name)
 }

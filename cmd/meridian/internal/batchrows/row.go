@@ -31,6 +31,18 @@ const (
 	fieldError      = "batch_error"
 )
 
+// interpretedNames maps the folded form of these names to the names. See [textfile.FoldName].
+var interpretedNames = map[string]string{
+	"id":         fieldID,
+	"plaintext":  fieldPlaintext,
+	"ciphertext": fieldCiphertext,
+	"context":    fieldContext,
+	"keyid":      fieldKeyID,
+	"to":         fieldTo,
+	"contextto":  fieldContextTo,
+	"batcherror": fieldError,
+}
+
 // Error codes of rows, in addition to those of the API and of package rowfile.
 const (
 	codePlaintext     = "Plaintext"     // the plaintext is missing or invalid
@@ -61,6 +73,10 @@ func (f *rowFormat) isReencrypt() bool { return f.input == f.output }
 type row struct {
 	*rowfile.Object // Err is set if the row has failed
 
+	// A row may have thousands of fields that are only copied, so lookups search these two lists instead.
+	interpreted []rowfile.Field // the fields that have an interpreted name, in any spelling
+	exactNames  []string        // the interpreted names that appear in their exact spelling
+
 	data       []byte         // the plaintext or ciphertext to send
 	form       *blobtext.Form // the encoding of the input's ciphertext
 	key        string
@@ -72,6 +88,26 @@ type row struct {
 	failedEarlier bool // the row is the failed output of another command, and keeps that error
 }
 
+func newRow(object *rowfile.Object) *row {
+	const usualFields = 4
+	r := &row{
+		Object:      object,
+		interpreted: make([]rowfile.Field, 0, usualFields),
+		exactNames:  make([]string, 0, usualFields),
+	}
+	for _, field := range object.Fields {
+		name, found := interpretedNames[field.Folded]
+		if !found {
+			continue
+		}
+		r.interpreted = append(r.interpreted, field)
+		if field.Name == name {
+			r.exactNames = append(r.exactNames, name)
+		}
+	}
+	return r
+}
+
 // isDone reports whether the row can be written.
 func (r *row) isDone() bool { return r.Err != nil || r.result != nil }
 
@@ -81,21 +117,18 @@ func (r *row) wipe() {
 	clear(r.result)
 }
 
-// hasName reports whether a field has this name in any spelling. See [textfile.FoldName].
-func hasName(field rowfile.Field, name string) bool {
-	return textfile.FoldName(field.Name) == textfile.FoldName(name)
-}
+// hasName reports whether a field has one of the interpreted names, in any spelling.
+func hasName(field rowfile.Field, name string) bool { return interpretedNames[field.Folded] == name }
 
 // means reports whether the row's field is interpreted as name. Another spelling is the application's own field if the
 // row also has the exact name.
 func (r *row) means(field rowfile.Field, name string) bool {
-	isExact := func(f rowfile.Field) bool { return f.Name == name }
-	return isExact(field) || !slices.ContainsFunc(r.Fields, isExact) && hasName(field, name)
+	return field.Name == name || !slices.Contains(r.exactNames, name) && hasName(field, name)
 }
 
 // field returns the first field that means name. A missing field is returned as a null.
 func (r *row) field(name string) (field rowfile.Field, found bool) {
-	for _, field := range r.Fields {
+	for _, field := range r.interpreted {
 		if r.means(field, name) {
 			return field, true
 		}
@@ -125,7 +158,7 @@ func (r *row) id() string {
 
 // decode interprets a line. The row's Err is set if it cannot be sent.
 func (f *rowFormat) decode(object *rowfile.Object) *row {
-	r := &row{Object: object}
+	r := newRow(object)
 	_, hasInput := r.field(f.input)
 	_, hasError := r.field(fieldError)
 	r.failedEarlier = hasError && !hasInput
@@ -151,8 +184,8 @@ func (f *rowFormat) checkNames(r *row) *rowfile.RowError {
 		matches := func(field rowfile.Field) bool {
 			return r.means(field, name) || name == fieldPlaintext && hasName(field, name) // never copy a plaintext
 		}
-		first := slices.IndexFunc(r.Fields, matches)
-		if slices.ContainsFunc(r.Fields[first+1:], matches) {
+		first := slices.IndexFunc(r.interpreted, matches)
+		if slices.ContainsFunc(r.interpreted[first+1:], matches) {
 			return rowfile.RowErrorf(rowfile.CodeSyntax, "field %q appears twice, in different spellings; rename one", name)
 		}
 	}
@@ -322,7 +355,7 @@ func (f *rowFormat) appendResultFields(line []byte, r *row) (_ []byte, err error
 // refresh returns the text of a field for the output. A field that names the key or key version of a row's ciphertext
 // gets the value for the new ciphertext, unless it names the new key already. Any other field stays as it is.
 func (f *rowFormat) refresh(field rowfile.Field, r *row) []byte {
-	name := normalizeName(field.Name)
+	name := normalizeName(field)
 	describesKey := name == "keyid" || name == "keyarn" || name == "keyversionid"
 	if !describesKey || f.output != fieldCiphertext || r.means(field, f.keyField) {
 		return field.Text

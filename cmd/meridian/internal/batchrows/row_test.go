@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
+	"meridian/store/textfile"
 )
 
 func encryptFormat() *rowFormat {
@@ -198,7 +199,7 @@ func FuzzBatchRow(f *testing.F) {
 			}
 			hasError := false
 			for name, value := range fields {
-				field := rowfile.Field{Name: name}
+				field := rowfile.Field{Name: name, Folded: textfile.FoldName(name)}
 				hasError = hasError || hasName(field, fieldError)
 				if format.input == fieldPlaintext && hasName(field, fieldPlaintext) {
 					t.Errorf("the output of encrypt has the plaintext %s", value)

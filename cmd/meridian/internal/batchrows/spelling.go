@@ -4,7 +4,6 @@ import (
 	"strings"
 
 	"meridian/cluster/migrate/rowfile"
-	"meridian/store/textfile"
 )
 
 // These tables map the API's names and other spellings, as normalizeName returns them, to the field that a command
@@ -33,7 +32,7 @@ var (
 )
 
 // normalizeName returns a field's name in lower case and without separators.
-func normalizeName(name string) string { return textfile.FoldName(strings.ReplaceAll(name, ".", "")) }
+func normalizeName(field rowfile.Field) string { return strings.ReplaceAll(field.Folded, ".", "") }
 
 // checkSpellings rejects a row that has another name for a field that the command interprets.
 func (f *rowFormat) checkSpellings(r *row) *rowfile.RowError {
@@ -44,11 +43,14 @@ func (f *rowFormat) checkSpellings(r *row) *rowfile.RowError {
 		spellings = encryptSpellings
 	}
 	for _, field := range r.Fields {
-		right, found := spellings[normalizeName(field.Name)]
+		right, found := spellings[normalizeName(field)]
+		if !found {
+			continue
+		}
 		// encrypt copies key_id to its output, which must remain valid input for reencrypt. The API's KeyId is more
 		// likely meant as the destination.
 		isCopied := strings.EqualFold(strings.TrimSpace(field.Name), fieldKeyID)
-		if found && !hasName(field, right) && !isCopied {
+		if !hasName(field, right) && !isCopied {
 			return rowfile.RowErrorf(rowfile.CodeSyntax,
 				"the field %.64q would be ignored: name it %q", field.Name, right)
 		}
