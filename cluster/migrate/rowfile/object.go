@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"unicode/utf8"
+	"unsafe"
 
 	"meridian/crypto/strictjson"
 )
@@ -54,7 +55,7 @@ func (o *object) hasDuplicateName() bool {
 	if len(o.fields) > 32 {
 		seen := make(map[string]bool, len(o.fields))
 		for _, m := range o.fields {
-			seen[string(m.name)] = true
+			seen[unsafe.String(unsafe.SliceData(m.name), len(m.name))] = true // no copy, as the map ends here
 		}
 		return len(seen) < len(o.fields)
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -225,5 +226,38 @@ func TestReencryptFailsARowWhosePaddingIsUnknown(t *testing.T) {
 		if failed := r.Err != nil; failed != wantFailure {
 			t.Errorf("a result of %d bytes: got the error %v, want a failure: %t", len(result), r.Err, wantFailure)
 		}
+	}
+}
+
+func TestInterpretedNamesAreFolded(t *testing.T) {
+	for folded, name := range interpretedNames {
+		if want := textfile.FoldName(name); folded != want {
+			t.Errorf("%q is listed under %q, want %q", name, folded, want)
+		}
+	}
+}
+
+// If each row repeats the names of the row before, a field that is only copied needs no allocation of its own.
+func TestCopiedFieldsAreNotAllocated(t *testing.T) {
+	allocations := func(fields int) float64 {
+		var line strings.Builder
+		for i := range fields {
+			fmt.Fprintf(&line, `"Field_%d":1,`, i)
+		}
+		reader := rowfile.NewObjectReader(strings.NewReader(strings.Repeat("{"+line.String()+`"plaintext":"YQ=="}`+"\n", 11)))
+		format := encryptFormat()
+		output := make([]byte, 0, 4096)
+		return testing.AllocsPerRun(10, func() {
+			object, err := reader.Next()
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := format.appendRow(output, format.decode(object)); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+	if narrow, wide := allocations(0), allocations(100); wide > narrow+10 {
+		t.Errorf("a row with 100 more fields takes %v allocations, want about %v", wide, narrow)
 	}
 }
