@@ -20,13 +20,13 @@ func (f *Dir) modTimeAfter(old fs.FileInfo) time.Time {
 }
 
 // openOriginal opens a file or a directory of the input for its attributes, and does not hang at a FIFO.
-func (f *Dir) openOriginal(at string) (*os.File, error) {
-	return f.root.OpenFile(at, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+func openOriginal(root *os.Root, at string) (*os.File, error) {
+	return root.OpenFile(at, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 }
 
 // keepAttributes gives the replacement of a file its owner, mode, ACL and other extended attributes.
-func (f *Dir) keepAttributes(replacement *os.File, at string) error {
-	original, err := f.openOriginal(at)
+func keepAttributes(replacement *os.File, l location) error {
+	original, err := openOriginal(l.dir, l.name)
 	if err != nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func (f *Dir) keepAttributes(replacement *os.File, at string) error {
 // copyAttributes is keepAttributes for a file or a directory of the output, which may have another owner. The original
 // remains, so an attribute that cannot be copied causes only a warning.
 func (f *Dir) copyAttributes(output *os.File, at string, mode fs.FileMode) error {
-	original, err := f.openOriginal(at)
+	original, err := openOriginal(f.root, at)
 	if err != nil {
 		f.warn(fmt.Errorf("%s: only its owner can read the copy: %w", at, err))
 		return nil

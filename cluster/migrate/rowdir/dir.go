@@ -65,7 +65,8 @@ type Dir struct {
 	lock     *disk.LockedFile // on the directory that is written to
 	undo     *undo.Log        // nil unless the run is in place
 	walk     *walker
-	maxBytes int // the largest file that is read
+	parents  parentCache // for reading; each write opens its own parent
+	maxBytes int         // the largest file that is read
 
 	number int64
 	bytes  int64
@@ -115,7 +116,8 @@ func (f *Dir) Open() (err error) {
 	if err != nil {
 		return err
 	}
-	f.walk = newWalker(f.root, f.cfg.matcher(), "")
+	f.parents.root = f.root
+	f.walk = newWalker(&f.parents, f.cfg.matcher(), "")
 	return nil
 }
 
@@ -129,7 +131,7 @@ func (f *Dir) Begin(_ context.Context, h journal.History) error {
 	f.number = last.Rows
 	f.bytes = last.Input
 	f.last = last.Key
-	f.walk = newWalker(f.root, f.cfg.matcher(), f.last)
+	f.walk = newWalker(&f.parents, f.cfg.matcher(), f.last)
 	if f.cfg.Out != "" {
 		return f.openOut(h)
 	}
@@ -251,7 +253,7 @@ func (f *Dir) Next(ctx context.Context) (*rowfile.Row, error) {
 		row.Err = dirErr
 		return row, nil
 	}
-	row.Err = f.read(row, file, f.maxBytes)
+	row.Err = f.read(row, f.walk.current, file, f.maxBytes)
 	if row.Err == nil {
 		f.bytes += int64(len(file.content))
 	}
@@ -290,7 +292,7 @@ func (f *Dir) IsInPlace() bool { return f.cfg.Out == "" }
 // file could stop meeting.
 func (f *Dir) Rewind() bool {
 	f.number = 0
-	f.walk = newWalker(f.root, f.cfg.matcher(), "")
+	f.walk = newWalker(&f.parents, f.cfg.matcher(), "")
 	return true
 }
 
@@ -328,6 +330,7 @@ func (f *Dir) Sync() (int64, error) {
 
 // Close closes the directories and the undo log, and releases the lock.
 func (f *Dir) Close() error {
+	f.parents.close()
 	var errs []error
 	if f.root != nil {
 		errs = append(errs, f.root.Close())

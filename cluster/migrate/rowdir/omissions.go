@@ -71,16 +71,16 @@ func (w *walker) mayLinkToDirectory(at string, info fs.FileInfo) bool {
 	if info.Mode()&fs.ModeSymlink == 0 {
 		return false
 	}
-	target, err := os.Stat(filepath.Join(w.root.Name(), at))
+	target, err := os.Stat(filepath.Join(w.parents.root.Name(), at))
 	return err != nil || target.IsDir()
 }
 
-// isContextFile reports whether a file holds the encryption context of a row.
+// isContextFile reports whether the current entry holds the encryption context of a row.
 func (w *walker) isContextFile(at string) bool {
 	row, hasSuffix := strings.CutSuffix(at, contextSuffix)
 	if !hasSuffix || !w.matches(row) {
 		return false
 	}
-	info, err := w.root.Lstat(row)
+	info, err := w.current.dir.Lstat(strings.TrimSuffix(w.current.name, contextSuffix))
 	return err == nil && !info.IsDir()
 }

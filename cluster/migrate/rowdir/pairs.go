@@ -82,16 +82,16 @@ func (f *Dir) currentRows(ctx context.Context, changes []undo.Change) (found []u
 
 // currentRow returns the current state of a changed file. An empty file counts as missing.
 func (f *Dir) currentRow(c undo.Change) (undo.CurrentRow, error) {
-	info, err := f.root.Lstat(c.Key)
+	l, info, err := f.parents.lstat(c.Key)
 	if isGone(err) || err == nil && info.Mode().IsRegular() && info.Size() == 0 {
 		return undo.CurrentRow{State: undo.StateMissing}, nil
 	}
 	if err != nil {
-		return undo.CurrentRow{}, err
+		return undo.CurrentRow{}, fmt.Errorf("%s: %w", c.Key, err)
 	}
 	file := &blobFile{dir: f, path: c.Key, info: info}
 	row := &rowfile.Row{Number: c.Row, ID: c.Key, Context: f.cfg.Context, To: f.cfg.To, Source: file}
-	row.Err = f.read(row, file, maxReplacedBytes)
+	row.Err = f.read(row, l, file, maxReplacedBytes)
 	r := undo.CurrentRow{State: undo.StateOther, Now: row}
 	switch {
 	case row.Err != nil && row.Err.Code == CodeFile && info.Mode().IsRegular():

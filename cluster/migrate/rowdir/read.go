@@ -14,8 +14,8 @@ import (
 )
 
 // read reads a file's blob and encryption context into the row.
-func (f *Dir) read(row *rowfile.Row, file *blobFile, maxBytes int) (rowErr *rowfile.RowError) {
-	file.content, rowErr = readSmall(f.root, row.ID, file.info, maxBytes)
+func (f *Dir) read(row *rowfile.Row, l location, file *blobFile, maxBytes int) (rowErr *rowfile.RowError) {
+	file.content, rowErr = readSmall(l.dir, l.name, file.info, maxBytes)
 	if rowErr != nil {
 		return rowErr
 	}
@@ -24,7 +24,7 @@ func (f *Dir) read(row *rowfile.Row, file *blobFile, maxBytes int) (rowErr *rowf
 	if err != nil {
 		return rowfile.RowErrorf(rowfile.CodeNoBlob, "%v", err)
 	}
-	rowErr = f.readContext(row, file)
+	rowErr = f.readContext(row, l, file)
 	if rowErr != nil { // the file may hold something else than a context
 		f.walk.passOver(Place{Path: row.ID + contextSuffix, Reason: rowErr.Reason})
 	}
@@ -32,8 +32,8 @@ func (f *Dir) read(row *rowfile.Row, file *blobFile, maxBytes int) (rowErr *rowf
 }
 
 // readContext reads the row's context file, if there is one.
-func (f *Dir) readContext(row *rowfile.Row, file *blobFile) (rowErr *rowfile.RowError) {
-	info, err := f.root.Lstat(row.ID + contextSuffix)
+func (f *Dir) readContext(row *rowfile.Row, l location, file *blobFile) (rowErr *rowfile.RowError) {
+	info, err := l.dir.Lstat(l.name + contextSuffix)
 	// no file can have so long a name
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENAMETOOLONG) {
 		return nil
@@ -41,7 +41,7 @@ func (f *Dir) readContext(row *rowfile.Row, file *blobFile) (rowErr *rowfile.Row
 	if err != nil {
 		return rowfile.RowErrorf(rowfile.CodeContext, "%v", err)
 	}
-	content, rowErr := readSmall(f.root, row.ID+contextSuffix, info, 4*crypto.MaxContextBytes)
+	content, rowErr := readSmall(l.dir, l.name+contextSuffix, info, 4*crypto.MaxContextBytes)
 	if rowErr != nil {
 		return rowfile.RowErrorf(rowfile.CodeContext, "context file: %s", rowErr.Reason)
 	}

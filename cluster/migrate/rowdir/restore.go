@@ -3,6 +3,7 @@ package rowdir
 import (
 	"bytes"
 	"context"
+	"io/fs"
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
@@ -42,7 +43,12 @@ func (f *Dir) Restore(ctx context.Context, changes []undo.Change, dry bool) ([]u
 // restore restores one file if it still has c.After and dry is false, and returns the state in which it found it. The
 // rename is durable only after the next Sync.
 func (f *Dir) restore(c undo.Change, dry bool) (undo.RowState, error) {
-	info, err := f.root.Lstat(c.Key)
+	var info fs.FileInfo
+	l, err := locate(f.root, c.Key)
+	if err == nil {
+		defer l.dir.Close()
+		info, err = l.lstat()
+	}
 	if isGone(err) {
 		return undo.StateMissing, nil
 	}
@@ -52,7 +58,7 @@ func (f *Dir) restore(c undo.Change, dry bool) (undo.RowState, error) {
 	if err != nil {
 		return "", err
 	}
-	content, rowErr := readSmall(f.root, c.Key, info, maxReplacedBytes)
+	content, rowErr := readSmall(l.dir, l.name, info, maxReplacedBytes)
 	switch {
 	// a regular file that cannot be read
 	case rowErr != nil && rowErr.Code == CodeFile && info.Mode().IsRegular():
@@ -71,7 +77,7 @@ func (f *Dir) restore(c undo.Change, dry bool) (undo.RowState, error) {
 	case dry:
 		return undo.StateAfter, nil
 	}
-	rowErr, err = f.replace(c.Reversed(), info)
+	rowErr, err = f.replaceAt(l, c.Reversed(), info)
 	switch {
 	case err != nil:
 		return "", err

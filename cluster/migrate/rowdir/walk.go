@@ -18,7 +18,8 @@ import (
 // number of names per directory, and lists a larger directory again to get the next ones. A file created during the
 // walk is never found if it sorts before the current position.
 type walker struct {
-	root     *os.Root
+	parents  *parentCache
+	current  location // of the entry that next has returned last
 	matches  func(at string) bool
 	maxNames int // the maximum held per directory
 	stack    []walkLevel
@@ -44,8 +45,8 @@ const (
 )
 
 // newWalker returns a walker that starts after the given path, or at the beginning if that is empty.
-func newWalker(root *os.Root, matches func(at string) bool, after string) *walker {
-	w := &walker{root: root, matches: matches, maxNames: defaultMaxNames, stack: []walkLevel{{path: "."}}}
+func newWalker(parents *parentCache, matches func(at string) bool, after string) *walker {
+	w := &walker{parents: parents, matches: matches, maxNames: defaultMaxNames, stack: []walkLevel{{path: "."}}}
 	if after == "" {
 		return w
 	}
@@ -81,7 +82,8 @@ func (w *walker) next(ctx context.Context) (string, fs.FileInfo, error) {
 		level.names = level.names[1:]
 		level.last = name
 		at := path.Join(level.path, name)
-		info, err := w.root.Lstat(at)
+		current, info, err := w.parents.lstat(at)
+		w.current = current
 		switch {
 		case isGone(err): // deleted since the listing
 		case err != nil:
@@ -121,7 +123,7 @@ func isGone(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is
 func (w *walker) load(level *walkLevel) error {
 	level.read = true
 	level.more = false
-	dir, err := w.root.Open(level.path)
+	dir, err := w.parents.root.Open(level.path)
 	if err == nil {
 		level.names, level.more, err = smallestNames(dir, level.last, w.maxNames)
 		err = errors.Join(err, dir.Close())

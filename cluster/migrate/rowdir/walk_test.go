@@ -32,10 +32,12 @@ func TestWalkIsOrderedAndResumable(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer root.Close()
+	parents := &parentCache{root: root}
+	defer parents.close()
 	// The function walk lists the files that sort after the given name. Its first argument limits how many names it keeps
 	// in memory.
 	walk := func(held int, after string) (names []string) {
-		w := newWalker(root, Config{Glob: "*.dek"}.matcher(), after)
+		w := newWalker(parents, Config{Glob: "*.dek"}.matcher(), after)
 		w.maxNames = held
 		for {
 			at, _, err := w.next(t.Context())

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path"
@@ -86,44 +87,62 @@ func (f *Dir) markDirty(name string) {
 	f.dirty[path.Dir(name)] = true
 }
 
-// replace gives a file the content c.After if it still has c.Before. A deleted file, a missing permission or an
-// attribute that cannot be kept fails only this row.
+// replace gives a file the content c.After if it still has c.Before.
 func (f *Dir) replace(c undo.Change, info fs.FileInfo) (*rowfile.RowError, error) {
-	rowErr, err := f.tryReplace(c, info)
+	l, err := locate(f.root, c.Key)
+	if err != nil {
+		return splitWriteError(c.Key, err)
+	}
+	defer l.dir.Close()
+	return f.replaceAt(l, c, info)
+}
+
+// replaceAt is replace for a file whose directory is open.
+func (f *Dir) replaceAt(l location, c undo.Change, info fs.FileInfo) (*rowfile.RowError, error) {
+	rowErr, err := f.tryReplace(l, c, info)
+	if err != nil {
+		return splitWriteError(c.Key, err)
+	}
+	return rowErr, nil
+}
+
+// splitWriteError separates the errors that fail only one row, a deleted file and a missing permission, from those
+// that stop the run.
+func splitWriteError(at string, err error) (*rowfile.RowError, error) {
 	switch {
 	case isGone(err):
 		return rowfile.RowErrorf(rowfile.CodeChanged, "another writer deleted the file during the run"), nil
 	case isDenied(err):
 		return rowfile.RowErrorf(CodeFile, "cannot replace the file: %v", err), nil
 	}
-	return rowErr, err
+	return nil, fmt.Errorf("%s: %w", at, err)
 }
 
 // tryReplace writes a temporary file, checks that the original is unchanged, and renames the temporary file over it.
-func (f *Dir) tryReplace(c undo.Change, info fs.FileInfo) (*rowfile.RowError, error) {
+func (f *Dir) tryReplace(l location, c undo.Change, info fs.FileInfo) (*rowfile.RowError, error) {
 	var errAttributes error
-	temp, err := f.writeTemp(f.root, c.Key, c.After, f.modTimeAfter(info), func(file *os.File) error {
-		errAttributes = f.keepAttributes(file, c.Key) // reported below, unless another writer is the cause
+	temp, err := f.writeTemp(l, c.After, f.modTimeAfter(info), func(file *os.File) error {
+		errAttributes = keepAttributes(file, l) // reported below, unless another writer is the cause
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	current, err := f.root.Lstat(c.Key)
+	current, err := l.lstat()
 	if err != nil {
-		return nil, errors.Join(err, f.root.Remove(temp))
+		return nil, errors.Join(err, l.dir.Remove(temp))
 	}
-	content, rowErr := readSmall(f.root, c.Key, current, maxReplacedBytes)
+	content, rowErr := readSmall(l.dir, l.name, current, maxReplacedBytes)
 	if rowErr != nil || !bytes.Equal(content, c.Before) {
 		return rowfile.RowErrorf(
 			rowfile.CodeChanged, "another writer changed the file during the run; that change is kept",
-		), f.root.Remove(temp)
+		), l.dir.Remove(temp)
 	}
 	if errAttributes != nil {
-		return rowfile.RowErrorf(CodeFile, "%v", errAttributes), f.root.Remove(temp)
+		return rowfile.RowErrorf(CodeFile, "%v", errAttributes), l.dir.Remove(temp)
 	}
-	if err := f.root.Rename(temp, c.Key); err != nil {
-		return nil, errors.Join(err, f.root.Remove(temp))
+	if err := l.dir.Rename(temp, l.name); err != nil {
+		return nil, errors.Join(err, l.dir.Remove(temp))
 	}
 	f.markDirty(c.Key)
 	return nil, nil
@@ -160,14 +179,20 @@ func (f *Dir) writeOut(rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
 
 // put atomically writes a file in the output directory, with the attributes of its original.
 func (f *Dir) put(at string, content []byte, mode fs.FileMode, modTime time.Time) error {
-	temp, err := f.writeTemp(f.out, at, content, modTime, func(file *os.File) error {
-		return f.copyAttributes(file, at, mode)
-	})
+	l, err := locate(f.out, at)
 	if err != nil {
 		return err
 	}
-	f.markDirty(at)
-	return f.out.Rename(temp, at)
+	defer l.dir.Close()
+	temp, err := f.writeTemp(l, content, modTime, func(file *os.File) error { return f.copyAttributes(file, at, mode) })
+	if err == nil {
+		f.markDirty(at)
+		err = l.dir.Rename(temp, l.name)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", at, err)
+	}
+	return nil
 }
 
 // makeDir creates a directory and its parents in the output, with the attributes that they have in the input plus full
@@ -206,21 +231,21 @@ func (f *Dir) makeDir(at string) error {
 // isWithin reports whether a relative path is dir or lies below it.
 func isWithin(at, dir string) bool { return strings.HasPrefix(at+"/", dir+"/") }
 
-// writeTemp writes and syncs a temporary file next to name, and returns its path.
+// writeTemp writes and syncs a temporary file next to l, and returns its name.
 func (f *Dir) writeTemp(
-	root *os.Root, name string, content []byte, modTime time.Time, setAttributes func(*os.File) error,
+	l location, content []byte, modTime time.Time, setAttributes func(*os.File) error,
 ) (string, error) {
-	temp := f.tempName(name)
-	if err := root.Remove(temp); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	temp := f.tempName(l.name)
+	if err := l.dir.Remove(temp); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}
-	file, err := root.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	file, err := l.dir.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return "", err
 	}
 	_, err = file.Write(content)
 	if err == nil {
-		err = root.Chtimes(temp, time.Time{}, modTime)
+		err = l.dir.Chtimes(temp, time.Time{}, modTime)
 	}
 	if err == nil {
 		err = setAttributes(file)
@@ -229,7 +254,7 @@ func (f *Dir) writeTemp(
 		err = durable.Sync(file)
 	}
 	if err := errors.Join(err, file.Close()); err != nil {
-		return "", errors.Join(err, root.Remove(temp))
+		return "", errors.Join(err, l.dir.Remove(temp))
 	}
 	return temp, nil
 }
