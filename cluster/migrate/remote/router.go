@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/migrate"
@@ -31,10 +32,15 @@ type router struct {
 	primaries lookupCache[string]   // key id -> its primary version; only within one region
 	hints     lookupCache[struct{}] // key ids found at the start of foreign blobs
 	shared    lookupCache[bool]     // key id of another region's blob -> whether the source holds that key too
+
+	nearLookups *semaphore.Weighted // see routeUncached
 }
 
 func newRouter(from, to *Region, mapping Mapping) *router {
-	return &router{from: from, to: to, mapping: mapping, targets: targetKeys{region: to}}
+	return &router{
+		from: from, to: to, mapping: mapping, targets: targetKeys{region: to},
+		nearLookups: semaphore.NewWeighted(migrate.DefaultParallel),
+	}
 }
 
 // lookupCount returns the number of cached lookups, which approximates the calls made to find the routes so far.
@@ -124,11 +130,23 @@ func (r *router) routeAll(ctx context.Context, rows []*rowfile.Row) ([]lookupRes
 			continue
 		}
 		lookups.Go(func() (err error) {
-			found[i].value, found[i].rowErr, err = r.route(ctx, row)
+			found[i].value, found[i].rowErr, err = r.routeUncached(ctx, row)
 			return err
 		})
 	}
 	return found, lookups.Wait()
+}
+
+// routeUncached is route for one of many concurrent lookups. Each needs a connection, whose TLS handshake costs more
+// than several lookups. That pays only at a distance, so with near regions all batches share one limit.
+func (r *router) routeUncached(ctx context.Context, row *rowfile.Row) (route, *rowfile.RowError, error) {
+	if r.from.liveness.isNear() && r.to.liveness.isNear() {
+		if err := r.nearLookups.Acquire(ctx, 1); err != nil {
+			return route{}, nil, err
+		}
+		defer r.nearLookups.Release(1)
+	}
+	return r.route(ctx, row)
 }
 
 // withContextOf applies routeError, except within one region, where a row moves to get another encryption context.

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -74,5 +75,30 @@ func TestKeysAreLookedUpConcurrently(t *testing.T) {
 	}
 	if _, err := newRouter(from.region(t), to.region(t), Mapping{}).routeAll(t.Context(), rowsOf(t, lines...)); err != nil {
 		t.Error(err)
+	}
+}
+
+// Other batches use all the lookups that near regions get. A further lookup waits for them only if both regions are near.
+func TestOnlyNearRegionsShareTheLimitOfLookups(t *testing.T) {
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
+	rows := rowsOf(t, strings.Replace(from.row(t, "1", ""), "{", `{"to":"alias/pay",`, 1))
+	for trip, mustWait := range map[time.Duration]bool{time.Millisecond: true, 40 * time.Millisecond: false} {
+		r := newRouter(from.region(t), to.region(t), Mapping{})
+		r.from.liveness.recordResponse(time.Millisecond)
+		r.to.liveness.recordResponse(trip)
+		r.to.liveness.recordResponse(time.Second) // a slow call says nothing about the distance
+		if err := r.nearLookups.Acquire(t.Context(), migrate.DefaultParallel); err != nil {
+			t.Fatal(err)
+		}
+		timeout := time.Minute
+		if mustWait {
+			timeout = 50 * time.Millisecond
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		_, err := r.routeAll(ctx, rows)
+		cancel()
+		if (err != nil) != mustWait {
+			t.Errorf("at %s: got the error %v; want a timeout to be %t", trip, err, mustWait)
+		}
 	}
 }

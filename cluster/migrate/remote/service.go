@@ -144,7 +144,7 @@ func (s *Service) tryNodes(ctx context.Context, call func(node int) (string, err
 		switch result {
 		case attemptOK, attemptRejected:
 			s.nodes.markHealthy(node)
-			s.liveness.recordResponse()
+			s.liveness.recordResponse(time.Since(started))
 			return backoff.Permanent(err)
 		case attemptThrottled:
 			s.nodes.markHealthy(node)

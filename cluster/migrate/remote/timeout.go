@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -74,17 +75,26 @@ func (e *NoResponseError) Error() string {
 // liveness tracks whether a region responds and when the user was last warned that it does not.
 type liveness struct {
 	mu           sync.Mutex
-	lastResponse time.Time // zero if the region has never responded
-	lastWarning  time.Time // zero if the user has never been warned
-	lastErr      error     // of the latest attempt since the last response
+	lastResponse time.Time     // zero if the region has never responded
+	lastWarning  time.Time     // zero if the user has never been warned
+	lastErr      error         // of the latest attempt since the last response
+	fastest      time.Duration // the shortest call so far; 0 before the first response
 }
 
-// recordResponse notes that the region has responded.
-func (s *liveness) recordResponse() {
+// recordResponse notes that the region has responded to a call that took the given time.
+func (s *liveness) recordResponse(took time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lastResponse = time.Now()
 	s.lastErr = nil
+	s.fastest = min(cmp.Or(s.fastest, took), took)
+}
+
+// isNear reports whether the region has responded as quickly as only one in the same data center can.
+func (s *liveness) isNear() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.fastest > 0 && s.fastest < 5*time.Millisecond
 }
 
 // recordFailure notes an attempt that got no usable response.

@@ -1,7 +1,9 @@
 package crypt
 
 import (
+	"bytes"
 	"context"
+	"maps"
 	"slices"
 
 	"meridian/cluster/api/actions"
@@ -127,6 +129,7 @@ func (b *batchCall) decryptionCipher(blob *crypto.Blob, encContext crypto.Contex
 	found, ok := b.ciphers[name]
 	if !ok {
 		b.Blob = *blob
+		b.Record.Keys = b.Record.Keys[:0] // the counts replace them, and each new key would search the list
 		found.key, found.cipher, err = findDecryptionKey(b.CryptoCall, b.view, b.Action.Permissions[0])
 		if err != nil {
 			found.err, err = b.rowError(err)
@@ -285,9 +288,9 @@ func (t rowCounts) count(key crypto.KeyID, version crypto.VersionID, rejection *
 // record replaces the keys of an audit record with the counts, sorted by key ID.
 func (t rowCounts) record(r *audit.PendingRecord) {
 	r.Batch = true
-	r.Keys = r.Keys[:0]
-	for _, uses := range t {
-		r.Keys = append(r.Keys, uses...)
+	r.Keys = slices.Grow(r.Keys[:0], len(t))
+	byID := func(a, b crypto.KeyID) int { return bytes.Compare(a[:], b[:]) }
+	for _, key := range slices.SortedFunc(maps.Keys(t), byID) {
+		r.Keys = append(r.Keys, t[key]...)
 	}
-	slices.SortStableFunc(r.Keys, func(a, b audit.KeyUse) int { return slices.Compare(a.Key[:], b.Key[:]) })
 }
