@@ -46,8 +46,13 @@ func (f File) Reversed(ctx context.Context, store Restorer) (File, error) {
 	if err != nil {
 		return f, err
 	}
-	for _, key := range slices.Sorted(maps.Keys(candidates)) {
-		if err := plan.choose(ctx, store, candidates[key]); err != nil {
+	for keys := range slices.Chunk(slices.Sorted(maps.Keys(candidates)), batchSize) {
+		rows := make([][]Change, len(keys))
+		for i, key := range keys {
+			rows[i] = candidates[key]
+			plan.repeated += int64(len(rows[i]) - 1)
+		}
+		if err := plan.choose(ctx, store, rows); err != nil {
 			return f, err
 		}
 	}
@@ -97,23 +102,37 @@ func (p *redoPlan) collectCandidates(f File) (map[string][]Change, error) {
 	return candidates, err
 }
 
-// choose selects the first of a row's changes whose old or new blob the row holds, or else the last. It has to read the
-// row, because changes with different old blobs may be for different data keys.
-func (p *redoPlan) choose(ctx context.Context, store Restorer, changes []Change) error {
-	p.repeated += int64(len(changes) - 1)
-	chosen := changes[len(changes)-1]
-	for _, c := range changes {
-		found, err := store.Restore(ctx, []Change{c}, true)
+// choose selects, for each row, the first of its changes whose old or new blob it holds, or else the last. It has to
+// read the rows, because changes with different old blobs may be for different data keys. Each round reads all rows
+// that still have a choice, and compares them with their first remaining change.
+func (p *redoPlan) choose(ctx context.Context, store Restorer, rows [][]Change) error {
+	for {
+		var open [][]Change
+		var first []Change
+		for _, changes := range rows {
+			if len(changes) == 1 {
+				p.chosen = append(p.chosen, changes[0].Reversed())
+				continue
+			}
+			open = append(open, changes)
+			first = append(first, changes[0])
+		}
+		if len(open) == 0 {
+			return nil
+		}
+		found, err := store.Restore(ctx, first, true)
 		if err != nil {
 			return err
 		}
-		if found[0] == StateBefore || found[0] == StateAfter {
-			chosen = c
-			break
+		for i, state := range found {
+			if state == StateBefore || state == StateAfter {
+				open[i] = open[i][:1]
+			} else {
+				open[i] = open[i][1:]
+			}
 		}
+		rows = open
 	}
-	p.chosen = append(p.chosen, chosen.Reversed())
-	return nil
 }
 
 // eachBatch is [EachBatch] for the selected changes.

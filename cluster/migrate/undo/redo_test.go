@@ -113,6 +113,29 @@ func TestRedoOfOneRow(t *testing.T) {
 	}
 }
 
+// A run that is killed and resumed records a whole batch twice. Some rows had another data key the second time.
+func TestRedoReadsRepeatedRowsInBatches(t *testing.T) {
+	var first, second []Change
+	s := &fakeRestorer{blobs: map[string]string{}}
+	want := map[string]string{}
+	for i := range 100 {
+		key := fmt.Sprint(i)
+		s.blobs[key] = []string{"a", "b"}[i%2]
+		want[key] = "second " + s.blobs[key]
+		first = append(first, changeOf(key, "a", "first a"))
+		second = append(second, changeOf(key, s.blobs[key], want[key]))
+	}
+	if _, err := writeRun(t, append(first, second...)).Reversed(t.Context(), s); err != nil || s.calls != 1 {
+		t.Errorf("choosing the changes took %d calls, %v; want 1", s.calls, err)
+	}
+	if _, err := redo(t, writeRun(t, append(first, second...)), s, false); err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(want, s.blobs); diff != "" {
+		t.Errorf("rows after the redo (-want +got):\n%s", diff)
+	}
+}
+
 // A redo follows an interrupted rollback, is interrupted itself and resumed, and is then rolled back.
 func TestRedoAndRollbackAlternate(t *testing.T) {
 	const rows = 2*batchSize + 1

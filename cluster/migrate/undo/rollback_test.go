@@ -28,11 +28,13 @@ type fakeRestorer struct {
 	// failAfter is the number of changes after which Restore fails. Zero means never.
 	failAfter int
 	seen      int
+	calls     int
 }
 
 var errRestorerBroke = errors.New("the store failed")
 
 func (s *fakeRestorer) Restore(_ context.Context, changes []Change, dry bool) ([]RowState, error) {
+	s.calls++
 	found := make([]RowState, len(changes))
 	keys := map[string]bool{}
 	for i, c := range changes {
