@@ -25,8 +25,8 @@ const (
 	firstPageRows = 1000
 	// windowPages is the size of the largest window, in first pages.
 	windowPages = 16
-	// tripsPerPage is about the number of round trips that a page takes.
-	tripsPerPage = 8
+	// tripsPerTransaction is about the number of round trips that reading a page or writing a part takes.
+	tripsPerTransaction = 8
 	// slowPage is the time beyond those round trips at which pages stop growing. Twice that is within idleTimeout, which
 	// runs while a narrow link delivers the page.
 	slowPage = 1500 * time.Millisecond
@@ -88,7 +88,7 @@ func (t *Table) readPage(ctx context.Context) error {
 	t.page = p.records
 	t.after = p.last
 	t.ended = p.last == nil
-	t.pageRows = t.nextPageRows(p, took-tripsPerPage*t.lanes.trip)
+	t.pageRows = t.nextPageRows(p, took-tripsPerTransaction*t.lanes.trip)
 	return nil
 }
 

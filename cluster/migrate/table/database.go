@@ -28,8 +28,6 @@ type database interface {
 	classify(err error) errorClass
 	// mayHaveTriggers reports whether an update may run code of the application. It can turn false after a write.
 	mayHaveTriggers() bool
-	// connect opens so many connections, and keeps them if the server grants them all.
-	connect(ctx context.Context, connections int) error
 	// dropConnections closes the idle connections, which may lead to a server that has been replaced.
 	dropConnections()
 	close()

@@ -174,6 +174,22 @@ func (s *server) asUser(t *testing.T, user, grant string) *server {
 	return &other
 }
 
+// A binary log of statements forbids locking reads and writes in READ COMMITTED.
+func TestBinaryLogOfStatements(t *testing.T) {
+	s := servers(t)["mysql"]
+	s.createWithTextKeys(t, "logged", 2)
+	logged := *s
+	logged.url += "&binlog_format=STATEMENT&sql_log_bin=1"
+	table := logged.open(t, Spec{Table: "logged", Key: "id", Blob: "b"})
+	if err := table.CheckWritable(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	c := change{Change: undo.Change{Key: "k000001", Before: []byte("abc"), After: []byte("new")}}
+	if results, err := table.swapAll(t.Context(), []change{c}, true); err != nil || !results[0].applied {
+		t.Errorf("the write: %+v, %v; want it applied", results, err)
+	}
+}
+
 // Missing privileges are found before a run starts. UPDATE on the ciphertext column alone is enough to write.
 func TestPrivilegesAreCheckedUpFront(t *testing.T) {
 	for name, s := range servers(t) {

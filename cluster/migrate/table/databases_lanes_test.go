@@ -36,6 +36,7 @@ func swapFromAfar(t *testing.T, s *server, name string) (peak int64) {
 	t.Helper()
 	table := s.open(t, Spec{Table: name, Key: "id", Blob: "b"})
 	table.lanes.trip = time.Second
+	table.db.(*sqlDatabase).takeConnections(t.Context(), &table.lanes)
 	counter := &overlapCounter{database: table.db}
 	table.db = counter
 	changes := make([]change, laneRows)
@@ -109,5 +110,39 @@ func TestLanesLeaveConnectionsToTheApplication(t *testing.T) {
 	s.exec(t, "ALTER ROLE frugal CONNECTION LIMIT 8")
 	if peak := swapFromAfar(t, user, "limited"); peak != 1 {
 		t.Errorf("%d transactions overlapped, want 1", peak)
+	}
+}
+
+// Most users of MySQL see only their own connections.
+func TestLanesCountTheConnectionsOfOtherUsers(t *testing.T) {
+	s := servers(t)["mysql"]
+	s.createWithTextKeys(t, "crowded", laneRows)
+	user := s.asUser(t, "blind", "GRANT SELECT, UPDATE ON crowded TO blind@localhost")
+	s.exec(t, "SET GLOBAL max_connections = 40")
+	t.Cleanup(func() { s.exec(t, "SET GLOBAL max_connections = DEFAULT") })
+	for range 30 {
+		conn, err := s.db.Conn(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+	}
+	if peak := swapFromAfar(t, user, "crowded"); peak != 1 {
+		t.Errorf("%d transactions overlapped, want 1", peak)
+	}
+}
+
+func TestDeniedQueryForTuningLeavesOneLane(t *testing.T) {
+	for _, hidden := range []string{"SELECT ON pg_stat_activity", "SELECT ON pg_roles", "SELECT ON pg_trigger"} {
+		t.Run(hidden, func(t *testing.T) {
+			s := servers(t)["postgres"]
+			s.createWithTextKeys(t, "hardened", laneRows)
+			user := s.asUser(t, "plain", "GRANT SELECT, UPDATE ON hardened TO plain")
+			s.exec(t, "REVOKE "+hidden+" FROM PUBLIC")
+			t.Cleanup(func() { s.exec(t, "GRANT "+hidden+" TO PUBLIC") })
+			if peak := swapFromAfar(t, user, "hardened"); peak != 1 {
+				t.Errorf("%d transactions overlapped, want 1", peak)
+			}
+		})
 	}
 }

@@ -7,7 +7,8 @@
 // Every write is read back before its commit, with the row's key and context. Any difference rolls it back.
 //
 // The application comes first. A transaction locks only the rows of its batch, and passes over those that are locked
-// already. Every attempt has a deadline, and the server ends a transaction whose client has stalled.
+// already. Every attempt has a deadline, and the server ends a transaction whose client has stalled. No transaction
+// waits for another connection, and a pooler is asked for only one.
 //
 // A page has 1,000 rows. If a page times out, later pages examine only a window of keys, so that a sparse condition
 // makes progress. Rows that were passed over are retried together. For a lock that cannot be passed over, as in a

@@ -186,8 +186,6 @@ func (f *fake) part(_ context.Context, key string, index int64) ([]byte, error) 
 
 func (f *fake) mayHaveTriggers() bool { return false }
 
-func (f *fake) connect(context.Context, int) error { return nil }
-
 func (f *fake) dropConnections() {}
 func (f *fake) close()           {}
 

@@ -2,8 +2,6 @@ package table
 
 import (
 	"context"
-	"database/sql"
-	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -18,19 +16,12 @@ const (
 	// partRows is the number of rows per transaction: enough to amortize the commit, and few enough that no row stays
 	// locked for long.
 	partRows = 500
-	// nearPartRows replaces partRows beside the database, where transactions slow each other down.
-	nearPartRows = 350
+	// maxLanes leaves the eighth connection to the reading of pages.
+	maxLanes = 7
 	// batchRows is the number of rows that fill all lanes.
 	batchRows = maxLanes * partRows
-	// minLanes lets the database work while the client does. maxLanes leaves the eighth connection to the reading of
-	// pages.
-	minLanes = 2
-	maxLanes = 7
 	// tripPerLane is the round-trip time that earns another lane. Lanes that do not wait only compete for the CPU.
 	tripPerLane = 4 * time.Millisecond
-	// tripPerRow is the round-trip time that earns a single lane another row per part. It keeps the work on the rows
-	// short beside the waiting.
-	tripPerRow = 25 * time.Microsecond
 	// serialPause is how long only one lane is used after a part has failed.
 	serialPause = time.Minute
 )
@@ -38,46 +29,35 @@ const (
 // lanes decides how many parts are in progress at once.
 type lanes struct {
 	trip        time.Duration // to the database and back
-	free        int           // connections that the server would still grant
-	connected   sync.Once
-	count       int
-	serialUntil atomic.Int64 // in Unix nanoseconds
+	connections int           // the most that the table uses
+	serialUntil atomic.Int64  // in Unix nanoseconds
 }
 
-// laneCount returns the number of parts that may now be in progress at once. The first call opens their connections.
-// They take at most a quarter of the free ones. If the server or a pooler does not grant them all, there is one lane.
+// wanted returns the number of lanes that keeps the database busy. Two let it work while the client does.
+func (l *lanes) wanted() int { return min(2+int(l.trip/tripPerLane), maxLanes) }
+
+// laneCount returns the number of parts that may now be in progress at once.
 //
 // A table with a trigger is written in one lane. A trigger that reads and then writes, as for a chain of audit records,
 // would otherwise race with itself.
-func (t *Table) laneCount(ctx context.Context, mode txMode) int {
-	t.lanes.connected.Do(func() {
-		count := min(minLanes+int(t.lanes.trip/tripPerLane), maxLanes, t.lanes.free/4)
-		connections := count
-		if t.run != nil {
-			connections++ // a run reads pages meanwhile
-		}
-		t.lanes.count = 1
-		if count > 1 && t.db.connect(ctx, connections) == nil {
-			t.lanes.count = count
-		}
-	})
+func (t *Table) laneCount(mode txMode) int {
 	if mode == modeWrite && t.db.mayHaveTriggers() || time.Now().UnixNano() < t.lanes.serialUntil.Load() {
 		return 1
 	}
-	return t.lanes.count
+	return max(t.lanes.connections-1, 1)
 }
 
-// partSize returns the number of rows for one transaction.
-func (t *Table) partSize(ctx context.Context, mode txMode) int {
-	switch isSerial := t.laneCount(ctx, mode) == 1; {
-	case isSerial && mode == modeWrite:
-		return min(max(partRows, int(t.lanes.trip/tripPerRow)), batchRows/2)
-	case isSerial: // a read locks nothing
-		return min(max(partRows, 2*int(t.lanes.trip/tripPerRow)), batchRows)
-	case t.lanes.trip < tripPerLane:
-		return nearPartRows
+// partSize returns the number of rows for one transaction. A single lane takes the rows of the lanes that the distance
+// calls for, but locks only half as many.
+func (t *Table) partSize(mode txMode) int {
+	switch rows := t.lanes.wanted() * partRows; {
+	case t.laneCount(mode) > 1:
+		return partRows
+	case mode == modeWrite:
+		return rows / 2
+	default:
+		return rows
 	}
-	return partRows
 }
 
 // inParts divides items into parts, and returns the joined results.
@@ -88,15 +68,11 @@ func inParts[Item, Result any](
 	ctx context.Context, t *Table, mode txMode, items []Item,
 	quickly, patiently func(context.Context, []Item) ([]Result, error),
 ) ([]Result, error) {
-	size := nearPartRows
-	if len(items) > size {
-		size = t.partSize(ctx, mode)
-	}
-	parts := slices.Collect(slices.Chunk(items, size))
+	parts := slices.Collect(slices.Chunk(items, t.partSize(mode)))
 	results := make([][]Result, len(parts))
-	if len(parts) > 1 && t.laneCount(ctx, mode) > 1 {
+	if count := t.laneCount(mode); count > 1 && len(parts) > 1 {
 		var running sync.WaitGroup
-		busy := make(chan struct{}, t.laneCount(ctx, mode))
+		busy := make(chan struct{}, count)
 		for i, part := range parts {
 			busy <- struct{}{}
 			running.Go(func() {
@@ -123,7 +99,7 @@ func inParts[Item, Result any](
 func attemptInLane[Item, Result any](
 	ctx context.Context, t *Table, mode txMode, part []Item, do func(context.Context, []Item) ([]Result, error),
 ) []Result {
-	if t.laneCount(ctx, mode) == 1 {
+	if t.laneCount(mode) == 1 {
 		return nil
 	}
 	results, err := attempt(ctx, func(ctx context.Context) ([]Result, error) { return do(ctx, part) })
@@ -145,73 +121,4 @@ func (t *Table) noteFailedLane(err error) {
 	if class == classConnection || class == classReadOnly {
 		t.noteOutage(err, false)
 	}
-}
-
-// connect opens connections, and checks that the server runs a transaction on each of them at the same time.
-func (d *sqlDatabase) connect(ctx context.Context, connections int) error {
-	ctx, cancel := context.WithTimeout(ctx, openTimeout)
-	defer cancel()
-	d.keepConnections(connections)
-	errs := make([]error, connections)
-	var begun, ended sync.WaitGroup
-	begun.Add(connections)
-	for i := range errs {
-		ended.Go(func() {
-			var tx *sql.Tx
-			tx, errs[i] = d.pool.BeginTx(ctx, nil)
-			begun.Done()
-			begun.Wait()
-			if errs[i] == nil {
-				errs[i] = tx.Rollback()
-			}
-		})
-	}
-	ended.Wait()
-	err := errors.Join(errs...)
-	if err != nil {
-		d.keepConnections(minConnections)
-	}
-	return err
-}
-
-// minConnections is the number of connections that a run needs: one reads and one writes.
-const minConnections = 2
-
-func (d *sqlDatabase) keepConnections(n int) {
-	d.connections.Store(int64(n))
-	d.pool.SetMaxIdleConns(n)
-}
-
-func (d *sqlDatabase) dropConnections() {
-	d.pool.SetMaxIdleConns(0)
-	d.pool.SetMaxIdleConns(int(d.connections.Load()))
-}
-
-// roundTrip returns the time that the server needs for a trivial query. It takes the best of several, because a busy
-// machine only ever adds time.
-func (d *sqlDatabase) roundTrip(ctx context.Context) (time.Duration, error) {
-	var times [3]time.Duration
-	for i := range times {
-		started := time.Now()
-		if _, err := d.pool.ExecContext(ctx, "SELECT 1"); err != nil {
-			return 0, err
-		}
-		times[i] = time.Since(started)
-	}
-	return slices.Min(times[:]), nil
-}
-
-const (
-	// tripsPerPart is about the number of round trips of a transaction that writes.
-	tripsPerPart = 8
-	// rowWriteTime is about the time that a near database needs to write a row.
-	rowWriteTime = 30 * time.Microsecond
-)
-
-// EstimateRun returns the time that the database needs for a run that writes so many rows. Call it after reading the
-// whole table, which a run does twice: before it writes, and in its final check.
-func (t *Table) EstimateRun(ctx context.Context, rows int64) time.Duration {
-	perRound := int64(t.partSize(ctx, modeWrite) * t.laneCount(ctx, modeWrite))
-	rounds := (rows + perRound - 1) / perRound
-	return 2*t.readTime + time.Duration(rounds)*tripsPerPart*t.lanes.trip + time.Duration(rows)*rowWriteTime
 }

@@ -77,7 +77,23 @@ func (m *mySQL) keyValues(key string) ([]any, error) {
 	return values, err
 }
 
-// compareKey compares column by column, because the optimizer uses no index to compare rows of values.
+func (m *mySQL) keyRange(after, last *string) (condition string, args []any, err error) {
+	parts := []string{"TRUE"}
+	for i, key := range []*string{after, last} {
+		if key == nil {
+			continue
+		}
+		part, err := m.compareKey(*key, i == 0, &args)
+		if err != nil {
+			return "", nil, err
+		}
+		parts = append(parts, part)
+	}
+	return strings.Join(parts, " AND "), args, nil
+}
+
+// compareKey returns the condition that a row's key is after the given key, or else not after it, and appends its
+// parameters to args. It compares column by column, because the optimizer uses no index to compare rows of values.
 func (m *mySQL) compareKey(key string, isAfter bool, args *[]any) (string, error) {
 	values, err := m.keyValues(key)
 	if err != nil {
@@ -218,10 +234,10 @@ func (m *mySQL) update(ctx context.Context, tx *sql.Tx, changes []change, dry bo
 		}
 		_, err = tx.ExecContext(ctx, query, s.args...)
 		changes = changes[s.rows:]
-		switch {
-		case err == nil && len(changes) == 0 && !m.knowsTriggers.Load():
-			return m.noteTriggers(ctx, tx)
-		case err != nil || len(changes) == 0:
+		if err == nil && len(changes) == 0 && !m.knowsTriggers.Load() {
+			m.noteTriggers(ctx, tx)
+		}
+		if err != nil || len(changes) == 0 {
 			return err
 		}
 	}
@@ -230,23 +246,26 @@ func (m *mySQL) update(ctx context.Context, tx *sql.Tx, changes []change, dry bo
 func (m *mySQL) mayHaveTriggers() bool { return !m.lacksTriggers.Load() }
 
 // noteTriggers asks whether the update that the transaction has just made has run a trigger, because the catalog hides
-// triggers from most users. Only MariaDB has the counter.
-func (m *mySQL) noteTriggers(ctx context.Context, tx *sql.Tx) error {
-	var name, count string
+// triggers from most users. Only MariaDB has the counter. Without a count, the table may have triggers.
+func (m *mySQL) noteTriggers(ctx context.Context, tx *sql.Tx) {
+	var name string
+	var count int64
 	err := tx.QueryRowContext(ctx, "SHOW SESSION STATUS LIKE 'Executed_triggers'").Scan(&name, &count)
-	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return err
-	}
-	m.lacksTriggers.Store(count == "0")
+	m.lacksTriggers.Store(err == nil && count == 0)
 	m.knowsTriggers.Store(true)
-	return nil
 }
 
-// freeConnections counts only the user's own connections, unless it may see all.
-func (m *mySQL) freeConnections(ctx context.Context) (free int, err error) {
-	err = m.pool.QueryRowContext(ctx, `
-SELECT CAST(COALESCE(NULLIF(@@max_user_connections, 0), @@max_connections) AS SIGNED) - COUNT(*)
-FROM information_schema.PROCESSLIST`).Scan(&free)
+// freeConnections takes the server's total from a status variable, because most users see only their own processes.
+func (m *mySQL) freeConnections(ctx context.Context) (int, error) {
+	var name string
+	var used, free int
+	if err := m.pool.QueryRowContext(ctx, "SHOW GLOBAL STATUS LIKE 'Threads_connected'").Scan(&name, &used); err != nil {
+		return 0, err
+	}
+	err := m.pool.QueryRowContext(ctx, `
+SELECT LEAST(CAST(@@max_connections AS SIGNED) - ?,
+	CAST(COALESCE(NULLIF(@@max_user_connections, 0), @@max_connections) AS SIGNED) - COUNT(*))
+FROM information_schema.PROCESSLIST WHERE user = SUBSTRING_INDEX(USER(), '@', 1)`, used).Scan(&free)
 	return free, err
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/stdlib"
 )
 
 // postgres is the dialect of PostgreSQL.
@@ -17,7 +18,7 @@ type postgres struct {
 	*selection
 	pool  *sql.DB
 	table uint32 // oid
-	// hasTriggers is true if the table or a partition has a trigger for updates, or a rule.
+	// hasTriggers is true if the table or a partition has a trigger for updates or a rule, or if the catalog is hidden.
 	hasTriggers bool
 }
 
@@ -67,30 +68,51 @@ func (p *postgres) checkNoneHidden(ctx context.Context, tx *sql.Tx) error {
 	return nil
 }
 
-func (p *postgres) compareKey(key string, isAfter bool, args *[]any) (string, error) {
-	if isAfter {
-		return p.keyCondition(">", key, args)
+// keyRange compares the leading columns in which both keys agree for equality, and only the others as a row. Before
+// version 18, a comparison of rows ends an index scan only when the first column has passed its bound.
+func (p *postgres) keyRange(after, last *string) (condition string, args []any, err error) {
+	var from, to []string
+	if after != nil {
+		if from, err = p.key.split(*after); err != nil {
+			return "", nil, err
+		}
 	}
-	return p.keyCondition("<=", key, args)
+	if last != nil {
+		if to, err = p.key.split(*last); err != nil {
+			return "", nil, err
+		}
+	}
+	parts := []string{"TRUE"}
+	shared := 0
+	for ; shared < min(len(from), len(to))-1 && from[shared] == to[shared]; shared++ {
+		parts = append(parts, compareColumns(p.key[shared:shared+1], "=", from[shared:], &args))
+	}
+	if after != nil {
+		parts = append(parts, compareColumns(p.key[shared:], ">", from[shared:], &args))
+	}
+	if last != nil {
+		parts = append(parts, compareColumns(p.key[shared:], "<=", to[shared:], &args))
+	}
+	return strings.Join(parts, " AND "), args, nil
 }
 
 func (p *postgres) equalsKey(key string) (condition string, args []any, err error) {
-	condition, err = p.keyCondition("=", key, &args)
-	return condition, args, err
-}
-
-// keyCondition compares a row's key with the given one, and appends the parameters to args.
-func (p *postgres) keyCondition(operator, key string, args *[]any) (string, error) {
 	texts, err := p.key.split(key)
 	if err != nil {
-		return "", err
+		return "", nil, err
 	}
-	values := make([]string, len(texts))
-	for i, text := range texts {
-		*args = append(*args, text)
-		values[i] = fmt.Sprintf(p.key[i].cast, fmt.Sprintf("$%d::text", len(*args)))
+	condition = compareColumns(p.key, "=", texts, &args)
+	return condition, args, nil
+}
+
+// compareColumns compares columns of the key, as a row, with the first of the texts. It appends the parameters to args.
+func compareColumns(columns keyColumns, operator string, texts []string, args *[]any) string {
+	values := make([]string, len(columns))
+	for i, c := range columns {
+		*args = append(*args, texts[i])
+		values[i] = fmt.Sprintf(c.cast, fmt.Sprintf("$%d::text", len(*args)))
 	}
-	return fmt.Sprintf("(%s) %s (%s)", p.key.ordered(), operator, strings.Join(values, ", ")), nil
+	return fmt.Sprintf("(%s) %s (%s)", columns.ordered(), operator, strings.Join(values, ", "))
 }
 
 // givenKeys is a list of keys as a relation of parameters. Its columns have names that no table uses, so that names in
@@ -116,13 +138,19 @@ func (p *postgres) givenKeys(keys []string) (givenKeys, error) {
 	var args []any
 	for i, c := range p.key {
 		name := fmt.Sprintf(`"meridian key %d"`, i)
-		arrays = append(arrays, fmt.Sprintf("$%d::text[]", i+1))
+		arrays = append(arrays, fmt.Sprintf("(SELECT $%d::text[])", i+1))
 		names = append(names, name)
 		matches = append(matches, c.ordered+" = "+fmt.Sprintf(c.cast, name))
 		args = append(args, columns[i])
 	}
 	return givenKeys{strings.Join(arrays, ", "), strings.Join(names, ", "), strings.Join(matches, " AND "), args}, nil
 }
+
+// asOneRow is the format of a relation that the planner expects to have a single row. It then joins it to the table by
+// a lookup for each row, which opens only that row's partition. For the true number of rows, it would charge each for a
+// lookup in every partition, and rather scan the table. The planner assumes ten elements for an array, and a tenth of
+// the rows for a limit, if a subquery hides their values. A planner setting would also reach the table's triggers.
+const asOneRow = `(SELECT * FROM unnest(%s) WITH ORDINALITY LIMIT (SELECT NULL::bigint)) AS "meridian v"(%s, "meridian place")`
 
 func (p *postgres) findRows(ctx context.Context, tx *sql.Tx, keys []string, lock bool) ([]*record, error) {
 	query, args, err := p.findQuery(keys, lock)
@@ -140,7 +168,7 @@ func (p *postgres) findRows(ctx context.Context, tx *sql.Tx, keys []string, lock
 func (p *postgres) findQuery(keys []string, lock bool) (query string, args []any, err error) {
 	given, err := p.givenKeys(keys)
 	query = fmt.Sprintf(
-		`SELECT %s FROM unnest(%s) WITH ORDINALITY AS "meridian v"(%s, "meridian place") JOIN %s ON %s`,
+		"SELECT %s FROM "+asOneRow+" JOIN %s ON %s",
 		p.list(p.meets(), `"meridian place" - 1`), given.arrays, given.names, p.from, given.matches,
 	)
 	switch { // take the lock that the update will need
@@ -171,9 +199,10 @@ func (p *postgres) update(ctx context.Context, tx *sql.Tx, changes []change, dry
 func (p *postgres) updateQuery(changes []change) (query string, args []any, err error) {
 	given, err := p.givenKeys(keysOfChanges(changes))
 	array, values := p.newValues(changes)
+	arrays := fmt.Sprintf("%s, (SELECT $%d::%s)", given.arrays, len(given.args)+1, array)
 	return fmt.Sprintf(
-		`UPDATE %s SET %s = "meridian new" FROM unnest(%s, $%d::%s) AS "meridian v"(%s, "meridian new") WHERE %s`,
-		p.from, p.blob, given.arrays, len(given.args)+1, array, given.names, given.matches,
+		`UPDATE %s SET %s = "meridian new" FROM `+asOneRow+" WHERE %s",
+		p.from, p.blob, arrays, given.names+`, "meridian new"`, given.matches,
 	), append(given.args, values), err
 }
 
@@ -214,6 +243,9 @@ func (p *postgres) checkNotReadOnly(ctx context.Context, tx *sql.Tx) error {
 func (p *postgres) mayHaveTriggers() bool { return p.hasTriggers }
 
 func (p *postgres) freeConnections(ctx context.Context) (free int, err error) {
+	if isPooled, err := p.isBehindPooler(ctx); isPooled || err != nil {
+		return 0, err
+	}
 	err = p.pool.QueryRowContext(ctx, `
 SELECT LEAST(
 	current_setting('max_connections')::int - (SELECT count(datid) FROM pg_stat_activity),
@@ -222,6 +254,20 @@ SELECT LEAST(
 	(SELECT NULLIF(datconnlimit, -1) - (SELECT count(*) FROM pg_stat_activity WHERE datid = d.oid)
 		FROM pg_database AS d WHERE datname = current_database()))`).Scan(&free)
 	return free, err
+}
+
+// isBehindPooler reports whether the server's process is another than the one that the login has announced. A pooler
+// announces an id of its own, because it must route the requests to cancel a query.
+func (p *postgres) isBehindPooler(ctx context.Context) (isPooled bool, err error) {
+	conn, err := p.pool.Conn(ctx)
+	if err != nil {
+		return false, err
+	}
+	err = conn.Raw(func(driverConn any) error {
+		c := driverConn.(*stdlib.Conn).Conn()
+		return c.QueryRow(ctx, "SELECT pg_backend_pid() <> $1::bigint", int64(c.PgConn().PID())).Scan(&isPooled)
+	})
+	return isPooled, errors.Join(err, conn.Close())
 }
 
 // classify classifies an error by its SQLSTATE.

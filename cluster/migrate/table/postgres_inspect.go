@@ -48,9 +48,7 @@ FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace WHERE c.oid 
 			ErrUnsupported, found,
 		)
 	}
-	if err := p.findTriggers(ctx); err != nil {
-		return err
-	}
+	p.findTriggers(ctx)
 	p.name = found
 	p.from = found + " AS t"
 	if kind == "p" {
@@ -65,11 +63,13 @@ FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace WHERE c.oid 
 // postgresFamily is a common table expression for the table $1 and all that inherit from it.
 const postgresFamily = `family (oid) AS (SELECT $1::oid UNION SELECT inhrelid FROM pg_inherits JOIN family ON inhparent = oid)`
 
-func (p *postgres) findTriggers(ctx context.Context) error {
+// findTriggers only decides the number of lanes, so it assumes a trigger if the catalog does not tell.
+func (p *postgres) findTriggers(ctx context.Context) {
 	const updateBit = 1 << 4 // of pg_trigger.tgtype
-	return p.pool.QueryRowContext(ctx, "WITH RECURSIVE "+postgresFamily+`
+	err := p.pool.QueryRowContext(ctx, "WITH RECURSIVE "+postgresFamily+`
 SELECT EXISTS (SELECT FROM family JOIN pg_trigger ON tgrelid = family.oid WHERE NOT tgisinternal AND tgtype & $2::int <> 0)
 	OR EXISTS (SELECT FROM pg_rewrite WHERE ev_class = $1::oid)`, p.table, updateBit).Scan(&p.hasTriggers)
+	p.hasTriggers = p.hasTriggers || err != nil
 }
 
 func (p *postgres) findChildren(ctx context.Context) error {

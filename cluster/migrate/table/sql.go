@@ -5,8 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"strings"
-	"sync/atomic"
 
 	"meridian/cluster/migrate/undo"
 )
@@ -18,9 +16,9 @@ type dialect interface {
 	afterBegin(ctx context.Context, tx *sql.Tx, mode txMode) error
 	// beforeCommit returns an error if the results of the transaction cannot be trusted.
 	beforeCommit(ctx context.Context, tx *sql.Tx, mode txMode) error
-	// compareKey returns the condition that a row's key is after the given key, or else not after it. It appends the
-	// condition's parameters to args.
-	compareKey(key string, isAfter bool, args *[]any) (string, error)
+	// keyRange returns the condition for the keys after one key and up to another, with its parameters. nil leaves that
+	// end open.
+	keyRange(after, last *string) (condition string, args []any, err error)
 	// equalsKey returns the condition that a row has the given key, with its parameters.
 	equalsKey(key string) (condition string, args []any, err error)
 	// findRows is [database.find]. If lock is true, it locks the rows, and passes over those that are locked already.
@@ -30,7 +28,8 @@ type dialect interface {
 	update(ctx context.Context, tx *sql.Tx, changes []change, dry bool) error
 	// checkNotReadOnly returns [errReadOnly] with the cause if the server does not accept writes.
 	checkNotReadOnly(ctx context.Context, tx *sql.Tx) error
-	// freeConnections returns about how many more connections the server would grant this user.
+	// freeConnections returns about how many more connections the server would grant this user. It returns 0
+	// behind a pooler, whose size no query reveals.
 	freeConnections(ctx context.Context) (int, error)
 	mayHaveTriggers() bool
 	classify(err error) errorClass
@@ -44,15 +43,15 @@ const (
 	modeSnapshot               // all statements see the same rows
 	modeFind                   // like modeRead, but only with findRows
 	modeWrite
+	modeCheck // has the isolation of a write, but touches no row and waits like a read
 )
 
 // sqlDatabase implements database for a real server.
 type sqlDatabase struct {
 	dialect
 	*selection
-	pool        *sql.DB
-	connections atomic.Int64 // how many the pool keeps open
-	isolation   map[txMode]sql.IsolationLevel
+	pool      *sql.DB
+	isolation map[txMode]sql.IsolationLevel
 }
 
 // newSQLDatabase returns a database that connects lazily. The caller must call inspect first.
@@ -66,14 +65,17 @@ func newSQLDatabase(source *Source, spec Spec) (*sqlDatabase, error) {
 		modeSnapshot: sql.LevelRepeatableRead,
 		modeFind:     sql.LevelReadCommitted,
 		modeWrite:    sql.LevelReadCommitted,
+		modeCheck:    sql.LevelReadCommitted,
 	}}
-	d.keepConnections(minConnections)
+	d.limitConnections(1)
 	if source.postgres != nil {
 		d.dialect = &postgres{selection: d.selection, pool: pool}
 		return d, nil
 	}
 	d.dialect = &mySQL{selection: d.selection, pool: pool, database: source.mysql.DBName}
-	d.isolation[modeWrite] = sql.LevelDefault // a binary log of statements forbids READ COMMITTED
+	// A binary log of statements forbids writes and locking reads in READ COMMITTED.
+	d.isolation[modeWrite] = sql.LevelDefault
+	d.isolation[modeCheck] = sql.LevelDefault
 	return d, nil
 }
 
@@ -197,22 +199,6 @@ func (d *sqlDatabase) checkCount(ctx context.Context, tx *sql.Tx, r pageRequest,
 	return nil
 }
 
-// keyRange returns the condition for the keys after one key and up to another. nil leaves that end open.
-func (d *sqlDatabase) keyRange(after, last *string) (condition string, args []any, err error) {
-	parts := []string{"TRUE"}
-	for i, key := range []*string{after, last} {
-		if key == nil {
-			continue
-		}
-		part, err := d.compareKey(*key, i == 0, &args)
-		if err != nil {
-			return "", nil, err
-		}
-		parts = append(parts, part)
-	}
-	return strings.Join(parts, " AND "), args, nil
-}
-
 func (d *sqlDatabase) find(ctx context.Context, keys []string) (found []*record, err error) {
 	err = d.transact(ctx, modeFind, func(tx *sql.Tx) (err error) {
 		found, err = d.findRows(ctx, tx, keys, false)
@@ -259,7 +245,7 @@ func keysOfChanges(changes []change) []string {
 
 // checkWritable checks that the server accepts writes, and that the user may lock and update rows. It touches no row.
 func (d *sqlDatabase) checkWritable(ctx context.Context) error {
-	return d.transact(ctx, modeRead, func(tx *sql.Tx) error {
+	return d.transact(ctx, modeCheck, func(tx *sql.Tx) error {
 		if err := d.checkNotReadOnly(ctx, tx); err != nil {
 			return err
 		}

@@ -51,7 +51,6 @@ func (s *Store) Begin(ctx context.Context, h journal.History) (err error) {
 			return err
 		}
 	}
-	s.laneCount(ctx, modeWrite) // connects while no page occupies a connection
 	if !h.Begun {
 		s.undo, err = undo.Create(s.path, s.input)
 		return err

@@ -46,17 +46,12 @@ func Open(ctx context.Context, source *Source, spec Spec) (*Table, error) {
 	}
 	t := &Table{source: source, db: db}
 	t.layout, err = retry(ctx, db, retryPolicy{timeout: openTimeout}, db.inspect)
-	if err == nil {
-		t.lanes.trip, err = retry(ctx, db, retryPolicy{timeout: openTimeout}, db.roundTrip)
-	}
-	if err == nil {
-		t.lanes.free, err = retry(ctx, db, retryPolicy{timeout: openTimeout}, db.freeConnections)
-	}
 	if err != nil {
 		db.close()
 		return nil, wrapError(db, "opening table "+spec.Table, err)
 	}
 	t.spec = db.spec
+	db.tune(ctx, &t.lanes)
 	return t, nil
 }
 
@@ -69,6 +64,15 @@ func (t *Table) KeyOrder() string { return t.layout.key.order() }
 
 // Rows returns the estimated number of rows, or -1 if the database has no estimate.
 func (t *Table) Rows() int64 { return t.layout.rows }
+
+// EstimateRun returns the time that the database needs for a run that writes so many rows. Call it after reading the
+// whole table, which a run does twice: before it writes, and in its final check.
+func (t *Table) EstimateRun(rows int64) time.Duration {
+	const rowWriteTime = 30 * time.Microsecond // in a near database
+	perRound := int64(t.partSize(modeWrite) * t.laneCount(modeWrite))
+	rounds := (rows + perRound - 1) / perRound
+	return 2*t.readTime + time.Duration(rounds)*tripsPerTransaction*t.lanes.trip + time.Duration(rows)*rowWriteTime
+}
 
 // IsVersioned reports whether the database keeps the old versions of the rows, and so their old ciphertexts.
 func (t *Table) IsVersioned() bool { return t.layout.versioned }

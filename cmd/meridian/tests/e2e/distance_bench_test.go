@@ -39,23 +39,18 @@ func BenchmarkDistance(b *testing.B) {
 			}
 			for _, rtt := range []time.Duration{0, 40 * time.Millisecond, 150 * time.Millisecond} {
 				b.Run(rtt.String(), func(b *testing.B) {
-					rate := func(binary string, rows int) float64 {
+					rate := func(binary string) float64 {
 						run := func(rows int) time.Duration {
 							if s == nil {
 								return timeFileRun(b, d, keys, binary, rows, rtt)
 							}
 							return timeTableRun(b, d, s, keys, binary, rows, rtt)
 						}
-						return float64(rows) / (run(startRows+rows) - run(startRows)).Seconds()
-					}
-					// The earlier release needs minutes for a distant table, at a rate that does not depend on the size.
-					oldRows := *tableRows
-					if s != nil && rtt > 0 {
-						oldRows /= 20
+						return float64(*tableRows) / (run(startRows+*tableRows) - run(startRows)).Seconds()
 					}
 					for b.Loop() {
-						old := rate(baseline, oldRows)
-						current := rate(harness.Binary, *tableRows)
+						old := rate(baseline)
+						current := rate(harness.Binary)
 						b.ReportMetric(old, "baseline-rows/s")
 						b.ReportMetric(current, "rows/s")
 						b.ReportMetric(current/old, "speedup")

@@ -137,7 +137,7 @@ func (f *planFlags) run(c *cobra.Command, _ []string) error {
 		plan.LimitRate(f.method.rate)
 	}
 	if isTable && plan.RowsToMove() > 0 {
-		plan.TakeAtLeast(planned.table.EstimateRun(ctx, plan.RowsToMove()))
+		plan.TakeAtLeast(planned.table.EstimateRun(plan.RowsToMove()))
 	}
 	v := planView{Input: f.source.name(), Method: transfer.name, Plan: *plan, from: f.method.regions.from}
 	v.Omissions, err = f.source.findOmissions(ctx, p)
