@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/tests/link"
@@ -38,6 +39,7 @@ default_pool_size = %d
 auth_type = trust
 auth_file = %[3]s/users
 stats_users = meridian
+server_check_query =
 listen_port = 5432
 unix_socket_dir = %[3]s
 `, s.dir, size, p.dir)
@@ -51,8 +53,8 @@ unix_socket_dir = %[3]s
 	}
 	s.must(c.Start())
 	m.t.Cleanup(func() {
-		s.must(c.Process.Signal(syscall.SIGINT))
-		s.must(c.Wait())
+		s.must(c.Process.Kill())
+		_ = c.Wait() // the exit code only repeats the signal
 	})
 	m.await("PgBouncer's start", func() bool { return exec.Command("pg_isready", "--host", p.dir).Run() == nil })
 	return p
@@ -67,7 +69,7 @@ func (p *pooler) connect(database string) *pgx.Conn {
 }
 
 // totalWait returns PgBouncer's sum of the microseconds that clients have waited for a connection of the pool.
-func (p *pooler) totalWait() string {
+func (p *pooler) totalWait() int64 {
 	console := p.connect("pgbouncer")
 	defer console.Close(p.m.t.Context())
 	rows, err := console.Query(p.m.t.Context(), "SHOW STATS")
@@ -75,7 +77,9 @@ func (p *pooler) totalWait() string {
 	stats, err := pgx.CollectRows(rows, pgx.RowToMap)
 	p.m.server.must(err)
 	at := slices.IndexFunc(stats, func(row map[string]any) bool { return row["database"] == "postgres" })
-	return fmt.Sprint(stats[at]["total_wait_time"])
+	total, err := stats[at]["total_wait_time"].(pgtype.Numeric).Int64Value()
+	p.m.server.must(err)
+	return total.Int64
 }
 
 // startApplication opens all connections of a pool, and then keeps all but one of them busy until stop is called.
@@ -131,8 +135,8 @@ func TestTableLeavesThePoolToTheApplication(t *testing.T) {
 				if subcommand == "run" && result.Moved != rows {
 					t.Errorf("moved %d rows, want %d", result.Moved, rows)
 				}
-				if after := p.totalWait(); after != before {
-					t.Errorf("%s made clients wait for the pool: their total rose from %s to %s", subcommand, before, after)
+				if waited := p.totalWait() - before; waited != 0 {
+					t.Errorf("%s made clients wait for the pool for %d µs, want no waiting client", subcommand, waited)
 				}
 			}
 		})
