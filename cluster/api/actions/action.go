@@ -64,8 +64,8 @@ const (
 	TypeBoolean
 	// TypeBase64 is the standard alphabet with padding and without line breaks; Min and Max count decoded bytes.
 	TypeBase64
-	// TypeBlob is a ciphertext blob in Base64; Max counts decoded bytes. The handler decodes it and checks its length,
-	// so that every invalid blob gets the same message.
+	// TypeBlob is a ciphertext in Base64, which may be followed by a line end; Max counts decoded bytes. The handler
+	// decodes it and checks its length, so that every invalid ciphertext gets the same message.
 	TypeBlob
 	// TypeJSON is JSON text; Max counts its bytes. The handler parses it.
 	TypeJSON

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"strings"
 
 	"meridian/cluster/api/internal/wire"
 )
@@ -59,7 +60,21 @@ func (c *Call) IntParam(name string) int64 {
 // ReadBase64 decodes a Base64 parameter into scratch space, which is wiped later. Parameter validation has already
 // checked its length.
 func (c *Call) ReadBase64(name string) ([]byte, error) {
-	text := c.Params.Value(name)
+	return c.decodeParam(name, c.Params.Value(name))
+}
+
+// CiphertextBase64 returns the text of a parameter of TypeBlob, without a trailing line end. Alibaba Cloud's samples of
+// envelope encryption store a ciphertext as a line of a file, and send the whole line.
+func (c *Call) CiphertextBase64(name string) string {
+	return strings.TrimRight(c.Params.Value(name), "\r\n")
+}
+
+// ReadCiphertext is like ReadBase64 for a parameter of TypeBlob. The caller checks the length.
+func (c *Call) ReadCiphertext(name string) ([]byte, error) {
+	return c.decodeParam(name, c.CiphertextBase64(name))
+}
+
+func (c *Call) decodeParam(name, text string) ([]byte, error) {
 	b, ok := DecodeBase64(c.Scratch(len(text)/4*3), text)
 	if !ok {
 		return nil, wire.Invalid(name, ReasonNotBase64)

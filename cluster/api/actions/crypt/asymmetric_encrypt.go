@@ -69,7 +69,7 @@ var asymmetricDecryptAction = actions.Action{
 		actions.AnyKeyParam, actions.KeyVersionParam, encryptionSchemeParam,
 		{
 			Name:     paramBlob,
-			Type:     actions.TypeBase64,
+			Type:     actions.TypeBlob,
 			Required: true,
 			Note:     "RSA: as long as the modulus; SM2: at most 6144 bytes",
 		},
@@ -81,7 +81,7 @@ var asymmetricDecryptAction = actions.Action{
 }
 
 func handleAsymmetricDecrypt(ctx context.Context, c *actions.Call) error {
-	ciphertext, err := c.ReadBase64(paramBlob)
+	ciphertext, err := c.ReadCiphertext(paramBlob)
 	if err != nil {
 		return err
 	}

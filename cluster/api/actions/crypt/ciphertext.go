@@ -44,7 +44,7 @@ func readBlob(c *actions.Call) (crypto.Blob, error) {
 	if c.Conventions.IgnoresCiphertext {
 		return crypto.Blob{}, nil
 	}
-	text := c.Params.Value(paramBlob)
+	text := c.CiphertextBase64(paramBlob)
 	n := actions.DecodedLen(text)
 	if int64(n) > blobParam.Max {
 		return crypto.Blob{}, errInvalidBlob()

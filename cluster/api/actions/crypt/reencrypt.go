@@ -108,7 +108,7 @@ func reEncryptFromPair(ctx context.Context, cc *actions.CryptoCall) error {
 	if !cc.SourceContext.Empty() {
 		return wire.Invalid("SourceEncryptionContext", "a ciphertext from an asymmetric key has no encryption context")
 	}
-	ciphertext, err := cc.ReadBase64(paramBlob)
+	ciphertext, err := cc.ReadCiphertext(paramBlob)
 	if err != nil {
 		return errNotDecrypted()
 	}

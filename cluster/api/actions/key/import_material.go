@@ -40,7 +40,7 @@ var importKeyMaterialAction = actions.Action{
 		keyIDParam,
 		{
 			Name:     "EncryptedKeyMaterial",
-			Type:     actions.TypeBase64,
+			Type:     actions.TypeBlob,
 			Required: true,
 			Note: "the material, wrapped under the public key from GetParametersForImport. A private key is in PKCS #8 " +
 				"DER, and an HMAC key has 32 to 512 bytes (HMAC_224: from 28)",
@@ -61,7 +61,7 @@ func handleImportKeyMaterial(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
-	encrypted, err := c.ReadBase64(paramMaterial)
+	encrypted, err := c.ReadCiphertext(paramMaterial)
 	if err != nil {
 		return err
 	}

@@ -57,6 +57,7 @@ The protocol is the Alibaba Cloud KMS RPC API, version %s: signed `+
 
 - **read** actions are served from the node's local state. **write** actions go through the region's Raft log. **crypto** actions use key material on the node that receives the request. See [Consistency](design/consistency.md).
 - A required parameter that is absent or empty returns `+"`MissingParameter`"+`. A value outside its limits returns `+"`InvalidParameter`"+`. The message names the parameter. Unlisted parameters are ignored. Binary values are standard Base64 with padding.
+- `+"`CiphertextBlob` and `EncryptedKeyMaterial`"+` may have a trailing line end (CR or LF), which is ignored.
 - A key id is a UUID; its ARN is `+"`acs:kms:REGION:ACCOUNT:key/KEYID`"+`. Where an alias is accepted, use `+"`alias/NAME`"+` or its ARN.
 - `+"`DryRun=true`"+` runs all checks without performing the action. It always returns an error, which is `+"`DryRunOperationError`"+` if the call would have succeeded.
 - In a [paired region](guides/clients.md#paired-regions), a request is meant for the partner if `+"`RegionId`"+` or a key's ARN names that region. `+"`FailoverFrom=REGION`"+` is like `+"`RegionId`"+`, but is rejected unless REGION is the partner.

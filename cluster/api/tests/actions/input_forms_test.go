@@ -141,6 +141,38 @@ func TestEveryActionDecryptsLegacyContextPairs(t *testing.T) {
 	}
 }
 
+// Alibaba Cloud's Python samples of envelope encryption read a ciphertext as a line of a file, and send its line end too.
+func TestEveryActionAcceptsACiphertextWithItsLineEnd(t *testing.T) {
+	h := apitest.NewHarness(t, api.Limits{})
+	for _, action := range apitest.KMSActions {
+		for _, spec := range action.Params {
+			if spec.Name != "CiphertextBlob" && spec.Name != "EncryptedKeyMaterial" {
+				continue
+			}
+			t.Run(action.Name, func(t *testing.T) {
+				for _, end := range []string{"\n", "\r\n"} {
+					p := apitest.Fixtures[action.Name](t, h)
+					r := h.Call(t, action.Name, apitest.With(p, spec.Name, end))
+					if !strings.HasPrefix(r.Code, "Invalid") {
+						t.Errorf("%q alone: got %s, want it rejected as invalid", end, r.Raw)
+					}
+					h.OK(t, action.Name, apitest.With(p, spec.Name, p[spec.Name]+end))
+				}
+			})
+		}
+	}
+}
+
+// A line end makes a Plaintext text, so it is encrypted with the rest.
+func TestPlaintextKeepsItsLineEnd(t *testing.T) {
+	const line = "aGVsbG8=\n"
+	h := apitest.NewHarness(t, api.Limits{})
+	blob := h.OK(t, "Encrypt", params{"KeyId": h.NewKey(t), "Plaintext": line}).Text("CiphertextBlob")
+	if got := h.OK(t, "Decrypt", params{"CiphertextBlob": blob + "\n"}).Text("Plaintext"); got != line {
+		t.Errorf("got the plaintext %q, want %q", got, line)
+	}
+}
+
 // A wrongly encoded ciphertext gets an error that describes the expected Base64, instead of one about corruption.
 func TestEveryActionExplainsAWronglyEncodedCiphertext(t *testing.T) {
 	h := apitest.NewHarness(t, api.Limits{})
@@ -152,7 +184,7 @@ func TestEveryActionExplainsAWronglyEncodedCiphertext(t *testing.T) {
 	}
 	text := apitest.B64(string(blob))
 	for name, form := range map[string]string{
-		"a line end": text + "\n",
+		"two lines":  text + "\n" + text + "\n",
 		"blanks":     text + "    ",
 		"in lines":   text[:64] + "\r\n" + text[64:],
 		"PostgreSQL": `\x` + hex.EncodeToString(blob),
@@ -170,7 +202,7 @@ func TestEveryActionExplainsAWronglyEncodedCiphertext(t *testing.T) {
 }
 
 // The API encodes an SM2 ciphertext as the concatenation C1C3C2, and OpenSSL encodes it in ASN.1. AsymmetricDecrypt and
-// ReEncrypt must accept both encodings.
+// ReEncrypt must accept both encodings, also with a line end.
 func TestEveryActionDecryptsBothFormsOfSM2(t *testing.T) {
 	h := apitest.NewHarness(t, api.Limits{})
 	s, p := formFixture{Harness: h}, h.Pair(t, "EC_SM2", apitest.UsageEncrypt, "SM2PKE")
@@ -185,7 +217,7 @@ func TestEveryActionDecryptsBothFormsOfSM2(t *testing.T) {
 		"SourceEncryptionAlgorithm": "SM2PKE",
 		"DestinationKeyId":          h.NewKey(t),
 	}
-	for _, form := range []string{plain, apitest.B64(string(der))} {
+	for _, form := range []string{plain, apitest.B64(string(der)), plain + "\n"} {
 		s.wantOnePlaintext(t, "AsymmetricDecrypt", apitest.With(p, "CiphertextBlob", form), "{}")
 		s.wantOnePlaintext(t, "ReEncrypt", apitest.With(move, "CiphertextBlob", form), "{}")
 	}

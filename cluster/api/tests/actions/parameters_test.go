@@ -173,6 +173,8 @@ func badValues(spec actions.ParamSpec) []string {
 		return bad
 	case actions.TypeBoolean:
 		return []string{"yes", "1"}
+	case actions.TypeBlob:
+		return []string{"aGVsbG8", "aGVs\nbG8=", "\naGVsbG8=", "aGVs bG8=", "aGVsbG9=", "a-_=", "===="}
 	case actions.TypeBase64:
 		bad := []string{"aGVsbG8", "aGVs\nbG8=", "aGVsbG8=\r\n", "aGVs bG8=", "aGVsbG9=", "a-_=", "===="}
 		if spec.AllowText { // these values are then taken as text
