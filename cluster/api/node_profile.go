@@ -23,7 +23,6 @@ func (s *Server) handleProfileQuery(ctx context.Context, _ []byte) ([]byte, erro
 		HostNames: s.cfg.HostNames,
 		AWS:       s.cfg.AWS,
 		FIPSOnly:  fips140.Enforced(),
-		Unicode17: true,
 		Limits: map[string]int64{
 			"limits.keys":         int64(limits.Keys),
 			"limits.key_versions": int64(limits.KeyVersions),

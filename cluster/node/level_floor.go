@@ -19,8 +19,7 @@ var errBelowFloor = &nodeerr.UnavailableError{
 	Reason: "its region is being upgraded, and accepts writes again once no node runs an older version",
 }
 
-// raiseToFloorUntilDone tries to raise the region to store.FloorLevel until it is there or the node closes. Followers
-// do so too, because the leader may run 0.9.0, which waits for a day.
+// raiseToFloorUntilDone tries to raise the region to store.FloorLevel until it is there or the node closes.
 func (n *Node) raiseToFloorUntilDone() {
 	ctx := n.life.Ctx
 	for {
@@ -43,7 +42,7 @@ func (n *Node) raiseToFloorUntilDone() {
 }
 
 // requireFloor is the gate for all writes: it returns nil once the region has store.FloorLevel. It attempts the raise
-// itself, so that a write beside a rolling upgrade does not fail.
+// itself, so that a write right after the start does not fail.
 func (n *Node) requireFloor(ctx context.Context) error {
 	err := n.raiseToFloor(ctx)
 	if errors.Is(err, ErrOutcomeUnknown) || err != nil && ctx.Err() != nil { // the caller's write was not started

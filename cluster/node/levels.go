@@ -70,7 +70,7 @@ func summarizeLevels(region uint32, members []protocol.MemberStatus) Levels {
 		if m.Voter {
 			responded++
 		}
-		level := max(m.Status.BuildLevel, store.FirstFeatureLevel) // the first release reports no level
+		level := m.Status.BuildLevel
 		l.supported[m.ID] = level
 		l.Common = min(l.Common, level)
 		l.Highest = max(l.Highest, level)

@@ -28,8 +28,8 @@ func TestSummaryOfTheMembersFeatureLevels(t *testing.T) {
 	}{
 		{"all newer", []protocol.MemberStatus{member("a", 2, day), member("b", 3, 2*day), member("c", 2, 3*day)},
 			Levels{Common: 2, Highest: 3, quorum: true, minBuildAge: day}, ""},
-		{"two run the first release, which reports no level",
-			[]protocol.MemberStatus{member("c", 0, 0), member("a", 2, day), member("b", 0, 0)},
+		{"two older",
+			[]protocol.MemberStatus{member("c", 1, 0), member("a", 2, day), member("b", 1, 0)},
 			Levels{Common: 1, Highest: 2, quorum: true}, "b c"},
 		{"one unreachable", []protocol.MemberStatus{member("a", 2, day), unreachable("b"), member("c", 2, day)},
 			Levels{Common: 2, Highest: 2, Silent: []string{"b"}, quorum: true, minBuildAge: day}, ""},
@@ -66,10 +66,10 @@ func TestBuildsBeforeTheLastReleaseAreTooOld(t *testing.T) {
 	}{
 		{"", 0, true},
 		{"0.6.0", 9, true},
-		{"0.8.0+51593db6abcd", 10, true},
-		{"0.9.0", 10, false},
-		{"0.9.0+3db71a75abcd.modified", 10, false},
+		{"0.9.0+3db71a75abcd", 10, true},
 		{"0.10.0", 10, false},
+		{"0.10.0+ac7457b2abcd.modified", 10, false},
+		{"0.11.0", 10, false},
 		{"", 10, false},
 	} {
 		if got := isOlderBuild(&protocol.NodeStatus{Build: tt.build, BuildLevel: tt.level}); got != tt.want {

@@ -10,12 +10,8 @@ import (
 	"meridian/store"
 )
 
-const (
-	// oldestPeerVersion is the oldest version that may run in one region with this build.
-	oldestPeerVersion = "v0.9.0"
-	// olderBuildCheckInterval is the time between checks of the members' builds, and so between warnings.
-	olderBuildCheckInterval = time.Minute
-)
+// olderBuildCheckInterval is the time between checks of the members' builds, and so between warnings.
+const olderBuildCheckInterval = time.Minute
 
 // warnOfOlderBuilds periodically logs each member whose build is too old to run beside this one, until the node closes.
 func (n *Node) warnOfOlderBuilds() {
@@ -30,8 +26,9 @@ func (n *Node) warnOfOlderBuilds() {
 	}
 }
 
-// isOlderBuild reports whether a node runs a version before oldestPeerVersion. The first releases report no version.
+// isOlderBuild reports whether a node runs a version before the last release. The first releases report no version.
 func isOlderBuild(s *protocol.NodeStatus) bool {
 	version := "v" + s.Build
-	return s.BuildLevel < store.FloorLevel || semver.IsValid(version) && semver.Compare(version, oldestPeerVersion) < 0
+	return s.BuildLevel < store.FloorLevel ||
+		semver.IsValid(version) && semver.Compare(version, "v"+protocol.OldestMixedVersion) < 0
 }

@@ -154,7 +154,7 @@ func (r statusReporter) diskStatus() protocol.DiskStatus {
 // node's full disk blocks writes. It cannot commit until its term is open.
 func (r statusReporter) leadingStatus() *protocol.LeaderStatus {
 	n := r.node
-	s := &protocol.LeaderStatus{CommitDelay: new(r.commitDelay()), SyncTime: n.disk.SyncTime()}
+	s := &protocol.LeaderStatus{CommitDelay: r.commitDelay(), SyncTime: n.disk.SyncTime()}
 	if t := n.leadership.current(); t != nil {
 		s.Commits = n.leases.layer.Live() && !s.IsStalled()
 		s.NoRoom = n.writer.blockingDisk(t, spaceForAll)

@@ -30,7 +30,7 @@ func TestLeaderReportsWritesThatDoNotCommit(t *testing.T) {
 			}
 			if got.Commits != commits || got.CommitDelay.Round(100*time.Millisecond) != delay {
 				t.Errorf("%s: got Commits %t and delay %v, want %t and %v",
-					when, got.Commits, *got.CommitDelay, commits, delay)
+					when, got.Commits, got.CommitDelay, commits, delay)
 			}
 		}
 		releaseFirst := r.Node((index + 1) % 3).HangAppend()

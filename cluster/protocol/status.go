@@ -77,7 +77,7 @@ type NodeStatus struct {
 	SealError   string      `json:"seal_error,omitempty"`
 	APIError    string      `json:"api_error,omitempty"` // why the API server rejects calls
 	// Refuses lists the NotReady reasons for which the node rejects reads or cryptographic requests. It is empty if
-	// the node serves them, and nil if the node runs an earlier release that does not report reasons.
+	// the node serves them.
 	Refuses  []string        `json:"refuses"`
 	Obstacle string          `json:"obstacle,omitempty"` // why the node is not admitted to Raft, and what to do
 	Strays   []DuplicateNode `json:"strays,omitempty"`   // duplicate nodes that this node rejected recently
@@ -95,7 +95,7 @@ type NodeStatus struct {
 	Lease    time.Duration `json:"lease_ns"` // how long the node serves reads without a leader
 	Hold     time.Duration `json:"hold_ns"`  // how long the node holds a write while there is no leader
 	Started  time.Time     `json:"started"`
-	Clock    time.Time     `json:"clock,omitzero"`     // zero if the node, or one that relays this, runs 0.9.0 or older
+	Clock    time.Time     `json:"clock,omitzero"`     // zero early in the node's start
 	Address  string        `json:"address"`            // the cluster address that the node advertises
 	Endpoint string        `json:"endpoint,omitempty"` // the URL of the node's API
 
@@ -106,16 +106,14 @@ type NodeStatus struct {
 	Issuers      []IssuerProblem    `json:"issuer_problems,omitempty"`
 	Keyring      *KeyringStatus     `json:"keyring,omitempty"` // nil while the node is sealed
 	NearLimits   []LimitUsage       `json:"near_limits,omitempty"`
-	Expiring     *ExpiryStatus      `json:"expiring,omitempty"` // nil if unknown, as in releases before 0.5.0
+	Expiring     *ExpiryStatus      `json:"expiring,omitempty"` // nil if unknown
 	// UnsafeTrusts counts the trusts that admit strangers. It does not name them, because the status needs no
 	// credentials.
 	UnsafeTrusts uint64 `json:"unsafe_trusts,omitempty"`
-	// Nonces is the usage of the node's replay cache. It is zero in releases before 0.5.0.
-	Nonces LimitUsage `json:"nonces,omitzero"`
-	// Listeners is zero in releases before 0.6.0.
+	// Nonces is the usage of the node's replay cache.
+	Nonces    LimitUsage     `json:"nonces,omitzero"`
 	Listeners ListenerStatus `json:"listeners,omitzero"`
-	// Files is zero in releases before 0.9.0.
-	Files FileStatus `json:"files,omitzero"`
+	Files     FileStatus     `json:"files,omitzero"`
 	// AuditHistory is the age of the oldest audit record of a use. It is zero until the process has evicted one.
 	AuditHistory time.Duration `json:"audit_history_ns,omitempty"`
 	// RootKeys is a fingerprint that is equal on nodes that accept the same access keys for the root user. It is
@@ -180,9 +178,8 @@ type LeaderStatus struct {
 	// stalled.
 	Commits bool `json:"commits"`
 	// CommitDelay is how long the leader's oldest proposal has been waiting to be committed and applied, or how long
-	// the last one waited if that was longer and ended seconds ago. It is 0 in an idle region. It is nil if the leader,
-	// or the node that relays its status, runs a release before 0.4.0.
-	CommitDelay *time.Duration `json:"commit_delay_ns,omitempty"`
+	// the last one waited if that was longer and ended seconds ago. It is 0 in an idle region.
+	CommitDelay time.Duration `json:"commit_delay_ns"`
 	// SyncTime is that of the leader's DiskStatus.
 	SyncTime time.Duration `json:"sync_ns,omitempty"`
 	// NoRoom names the node whose lack of free disk space causes writes to be rejected.
@@ -203,12 +200,12 @@ const MaxCommitDelay = 3 * time.Second
 // maxSteadySyncTime is the longest sync with which writes, although slow, still end before their timeout.
 const maxSteadySyncTime = 650 * time.Millisecond
 
-// IsSlow reports whether a proposal is known to have waited for longer than MaxCommitDelay.
-func (s *LeaderStatus) IsSlow() bool { return s.CommitDelay != nil && *s.CommitDelay > MaxCommitDelay }
+// IsSlow reports whether a proposal has waited for longer than MaxCommitDelay.
+func (s *LeaderStatus) IsSlow() bool { return s.CommitDelay > MaxCommitDelay }
 
 // IsStalled is like IsSlow, but does not count the four syncs of a write on a leader whose disk is fast enough.
 func (s *LeaderStatus) IsStalled() bool {
-	return s.IsSlow() && (s.SyncTime > maxSteadySyncTime || *s.CommitDelay > MaxCommitDelay+4*s.SyncTime)
+	return s.IsSlow() && (s.SyncTime > maxSteadySyncTime || s.CommitDelay > MaxCommitDelay+4*s.SyncTime)
 }
 
 // DiskStatus describes the volume that holds the data directory.

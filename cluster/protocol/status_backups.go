@@ -16,7 +16,7 @@ type BackupStatus struct {
 
 	// Unbacked counts the key versions that Newest does not contain.
 	Unbacked int `json:"unbacked_versions,omitempty"`
-	// UnbackedInterval is the time after Newest at which those versions make a backup due. Earlier releases omit it.
+	// UnbackedInterval is the time after Newest at which those versions make a backup due.
 	UnbackedInterval time.Duration `json:"unbacked_interval_ns,omitempty"`
 	// Conflict is true if the list in the node's backup directory belongs to a second region of the same name, or
 	// shows that the region was rolled back.

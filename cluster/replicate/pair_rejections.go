@@ -200,13 +200,9 @@ func positionBefore(position, asOf, last []byte) []byte {
 	return binary.BigEndian.AppendUint64(before, serial+1+uint64(binary.BigEndian.Uint32(step[:])))
 }
 
-// mayRejectOneOf reports whether one of a request's changes may be the cause of an error. A partner on 0.9.0 may
-// postpone text beyond Unicode 15 with HTTP 503, which must not delay revocations.
+// mayRejectOneOf reports whether one of a request's changes may be the cause of an error.
 func mayRejectOneOf(changes []*storepb.PairChange, err error) bool {
-	if isRejected(err) {
-		return len(changes) > 0
-	}
-	return isErrorResponse(err) && slices.ContainsFunc(changes, pair.HasNewerCharacter)
+	return isRejected(err) && len(changes) > 0
 }
 
 // passRejectedChange follows an exchange that has failed with err. It halves the request until the partner accepts it,

@@ -151,8 +151,7 @@ func Explain(rejection storepb.Rejection, region, primary string) string {
 		return fmt.Sprintf("the key's last change is more than %v ahead of the clock of %s: correct the clocks",
 			replica.MaxRevisionLead, region)
 	case storepb.Rejection_OTHER_KEY:
-		return region + " has a different key with the same id: if it has imported the same material again, run " +
-			"meridian cluster upgrade there"
+		return region + " has a different key with the same id"
 	case storepb.Rejection_KEY_LIMIT:
 		return region + " has no room for the key: raise limits.keys there"
 	case storepb.Rejection_VERSION_LIMIT:

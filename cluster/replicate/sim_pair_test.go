@@ -29,7 +29,7 @@ func withPair(t *testing.T, test func(w *world, a, b *region)) {
 func (r *region) pairWith(partner *region) {
 	r.cfg.ExportToPartner = func() bool { return true }
 	r.cfg.QueryNodes = func(context.Context) ([]NodeProfile, bool) {
-		return []NodeProfile{{ID: r.name + "1", Unicode17: true}}, true
+		return []NodeProfile{{ID: r.name + "1"}}, true
 	}
 	r.changePair(&storepb.ChangePair{
 		State:          storepb.Pair_ACTIVE,

@@ -125,18 +125,6 @@ func checkContent(c *storepb.PairChange) error {
 	return cmp.Or(checkAccessKeys(c.AccessKeys), checkAttachments(c.Attachments))
 }
 
-// HasNewerCharacter reports whether a well-formed change has text that release 0.7.0 accepts or rejects depending on its
-// compiler. See [workload.HasNewerCharacter].
-func HasNewerCharacter(c *storepb.PairChange) bool {
-	texts := []string{c.LockOut.GetPerson(), c.Issuer.GetNameClaim()}
-	for _, k := range c.AccessKeys {
-		texts = append(texts, k.Trust.GetSubject(), k.CreatedBy.GetSubject(), k.CreatedBy.GetName())
-		texts = append(texts, k.Trust.GetClaims()...)
-		texts = append(texts, k.Trust.GetDeniedSubjects()...)
-	}
-	return slices.ContainsFunc(texts, workload.HasNewerCharacter)
-}
-
 func isLockOutOf(l *storepb.LockOut, item *storepb.PairItem) bool {
 	return workload.CheckPerson(l.Person) == nil && workload.LockOutID(l.IssuerId, l.Person) == string(item.Name)
 }

@@ -27,29 +27,6 @@ func TestLimitOfGrantsMatchesReleasedBuilds(t *testing.T) {
 	}
 }
 
-// U+2EBF0 is a character that Go 1.27 knows and Go 1.26 does not, so builds with those two versions would validate it
-// differently. HasNewerCharacter must find it in every validated text field of a change from the partner region.
-func TestNewerCharacterIsFoundInEveryCheckedText(t *testing.T) {
-	withKey := func(k *storepb.AccessKey) *storepb.PairChange {
-		return &storepb.PairChange{AccessKeys: []*storepb.AccessKey{{}, k}}
-	}
-	for text, want := range map[string]bool{"王": false, "王\U0002EBF0": true} {
-		for _, change := range []*storepb.PairChange{
-			{LockOut: &storepb.LockOut{Person: text}},
-			{Issuer: &storepb.Issuer{NameClaim: text}},
-			withKey(&storepb.AccessKey{Trust: &storepb.Trust{Subject: text}}),
-			withKey(&storepb.AccessKey{Trust: &storepb.Trust{Claims: []string{text}}}),
-			withKey(&storepb.AccessKey{Trust: &storepb.Trust{DeniedSubjects: []string{text}}}),
-			withKey(&storepb.AccessKey{CreatedBy: &storepb.Person{Subject: text}}),
-			withKey(&storepb.AccessKey{CreatedBy: &storepb.Person{Name: text}}),
-		} {
-			if got := HasNewerCharacter(change); got != want {
-				t.Errorf("HasNewerCharacter(%v) = %t, want %t", change, got, want)
-			}
-		}
-	}
-}
-
 // wantError requires an error with the given text, or no error if want is empty.
 func wantError(t *testing.T, subject string, err error, want string) {
 	t.Helper()

@@ -15,8 +15,7 @@ type DayUsage struct {
 }
 
 // Days returns the calls in r.Uses by day and principal, sorted in that order. Only the principals with the most calls
-// keep their name, and named is their number. The result is empty unless the query had WithDays, and omits the
-// calls on the nodes in r.WithoutDays.
+// keep their name, and named is their number. The result is empty unless the query had WithDays.
 func (r *Report) Days(named int) (all []DayUsage) {
 	busiest := slices.SortedFunc(slices.Values(r.Uses), func(a, b KeyUsage) int {
 		return cmp.Or(cmp.Compare(b.Calls, a.Calls), cmp.Compare(a.Who, b.Who))

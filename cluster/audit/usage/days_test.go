@@ -1,7 +1,6 @@
 package usage
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -50,33 +49,16 @@ func TestDaysAndLastUsesOfAllNodes(t *testing.T) {
 func TestIncompleteResponseCountsAsUnreachable(t *testing.T) {
 	days := Query{Key: &key, WithDays: true}
 	for response, q := range map[string]Query{
-		`{"Since":1}`:                                     {Keys: []crypto.KeyID{key}},
-		`{"LastUses":[1]}`:                                {Keys: []crypto.KeyID{key, other}},
-		`{"Uses":[{}],"ByDay":{"Days":[1]}}`:              days,
+		`{"Since":1}`:                        {Keys: []crypto.KeyID{key}},
+		`{"LastUses":[1]}`:                   {Keys: []crypto.KeyID{key, other}},
+		`{"Uses":[{}]}`:                      days,
+		`{"Uses":[{}],"ByDay":{"Days":[1]}}`: days,
 		`{"Uses":[{}],"ByDay":{"Days":[1],"Calls":[[]]}}`: days,
 	} {
 		report := mergeResponses(q, []node.PeerResponse{{Node: "n", Answer: []byte(response)}})
 		if len(report.Unreachable) != 1 || len(report.Uses) != 0 {
 			t.Errorf("the response %s to %+v was accepted; want its node reported as unreachable", response, q)
 		}
-	}
-}
-
-// An older node responds with totals, but without daily counts. The report must include those totals, and list the node
-// under WithoutDays instead of as unreachable.
-func TestResponseWithoutDaysKeepsItsTotals(t *testing.T) {
-	response, err := json.Marshal(queryResponse{
-		Uses:     []KeyUsage{{Who: "app", Key: key, Calls: 5000, Last: began.Unix()}},
-		Versions: []versionUse{{v1[:], began.Unix()}},
-	})
-	must.OK(t, err)
-	r := mergeResponses(Query{Key: &key, WithDays: true}, []node.PeerResponse{{Node: "old", Answer: response}})
-	if len(r.Uses) != 1 || r.Uses[0].Calls != 5000 || r.Last.Unix() != began.Unix() || !r.LastUse(v1).Equal(r.Last) {
-		t.Errorf("the report is %+v; want 5000 calls, and their time as the last use", r)
-	}
-	if len(r.Unreachable) != 0 || !slices.Equal(r.WithoutDays, []string{"old"}) || len(r.Days(1)) != 0 {
-		t.Errorf("got the unreachable nodes %v, the nodes without days %v and the days %v; want only old, without days",
-			r.Unreachable, r.WithoutDays, r.Days(1))
 	}
 }
 

@@ -26,7 +26,6 @@ type Report struct {
 	// Since is the time from which no use is missing, except for those on the Unreachable nodes.
 	Since       time.Time
 	Unreachable []string // nodes whose counts are missing
-	WithoutDays []string // nodes of an older build, whose counts are missing only from Days
 
 	versions     statsRows
 	lastUses     map[crypto.KeyID]int64
@@ -120,10 +119,7 @@ func mergeResponses(q Query, replies []node.PeerResponse) *Report {
 		for i, key := range q.Keys {
 			s.addLastUse(key, resp.LastUses[i])
 		}
-		switch {
-		case q.WithDays && resp.ByDay == nil:
-			r.WithoutDays = append(r.WithoutDays, reply.Node)
-		case q.WithDays:
+		if q.WithDays {
 			s.days.addTable(resp.ByDay, resp.Uses)
 		}
 		for _, v := range resp.Versions {

@@ -58,9 +58,9 @@ type queryResponse struct {
 	ByDay       *dayTable `json:",omitempty"` // only for Query.WithDays
 }
 
-// isValidFor reports whether the response has the data that q needs. Its totals are valid even without ByDay.
+// isValidFor reports whether the response has the data that q needs.
 func (r *queryResponse) isValidFor(q Query) bool {
-	return len(r.LastUses) == len(q.Keys) && (r.ByDay == nil || r.ByDay.hasRows(len(r.Uses)))
+	return len(r.LastUses) == len(q.Keys) && (!q.WithDays || r.ByDay != nil && r.ByDay.hasRows(len(r.Uses)))
 }
 
 type principalKey struct {

@@ -143,8 +143,8 @@ func (s *Starter) call(ctx context.Context, address string, r Request, timeout t
 		return nil, unreachableError(address, err)
 	}
 	if !s.Secret.IsProof(response.Proof, conn, joinsecret.Server) {
-		return nil, TemporaryError{fmt.Errorf("%s does not have this join secret: it has another one, was started "+
-			"without one, or runs an older build. Give every host the same build and --join-secret file", address)}
+		return nil, TemporaryError{fmt.Errorf("%s does not have this join secret: it has another one, or was "+
+			"started without one. Give every host the same --join-secret file", address)}
 	}
 	if err := response.rejection(); err != nil {
 		return nil, err

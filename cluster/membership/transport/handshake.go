@@ -73,7 +73,6 @@ func (t *Transport) clientTLS(protocol string, verify func([]*x509.Certificate) 
 }
 
 // identityName encodes Config.Identity for the TLS server name (SNI), where a client sends it instead of a host name.
-// The first release neither sends nor checks it.
 func (t *Transport) identityName() string {
 	if t.cfg.Identity == nil {
 		return ""

@@ -243,17 +243,15 @@ func TestKeyUseByDay(t *testing.T) {
 	}
 	apitest.WantTexts(t, h.OK(t, "DescribeKeyUse", question), "Days.Day[].Principal", append([]string{""}, names...)...)
 
-	// Add a node that is down, and one with an older build that cannot report calls by day. Then ask as a user who may
+	// Add a node that is down, and one whose response lacks the calls by day. Then ask as a user who may
 	// only describe the key, and who therefore must see no principals.
 	peers, _ := h.AddIncompletePeers(usage.Topic, "WithDays")
 	r := h.NewUser(t, apitest.Allow("kms:DescribeKey", "*")).OK(t, "DescribeKeyUse", question)
 	apitest.WantTexts(t, r, "Days.Day[].Date", "2026-11-24", "2026-11-25")
 	apitest.WantTexts(t, r, "Days.Day[].Principal", "", "")
 	apitest.WantTexts(t, r, "Days.Day[].Calls", "1", "16")
-	// The total includes the node with the older build, which reports the same 17 calls as the up-to-date node.
-	apitest.WantTexts(t, r, "Calls", "34")
-	apitest.WantTexts(t, r, "SilentNodes.NodeId[]", peers[0])
-	apitest.WantTexts(t, r, "NodesWithoutDays.NodeId[]", peers[1])
+	apitest.WantTexts(t, r, "Calls", "17")
+	apitest.WantTexts(t, r, "SilentNodes.NodeId[]", peers...)
 }
 
 // With PreferExact, a whole id or alias finds only its key, unless the query has another condition or the caller may

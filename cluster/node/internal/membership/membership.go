@@ -300,8 +300,7 @@ func (m *Membership) TransferLeader(ctx context.Context, to string, dryRun bool)
 		if wait.Sleep(ctx, m.cfg.Heartbeat, leader.Ctx.Done()) != nil {
 			return "", fmt.Errorf("%w: %s was not elected: %v", nodeerr.ErrUnavailable, to, cmp.Or(err, ctx.Err()))
 		}
-		// Each attempt pauses writes. A leader of version 0.3.0 or older even blocks in a second attempt at a dead
-		// voter.
+		// Each attempt pauses writes.
 		if err != nil && leader.Ctx.Err() == nil && !m.responds(ctx, to) {
 			return "", fmt.Errorf("%w: %s was not elected, and no longer responds: %v", nodeerr.ErrUnavailable, to, err)
 		}

@@ -79,10 +79,6 @@ func newMemberLog(m protocol.MemberStatus) MemberLog {
 	}
 	h.Log = s.LogEnd
 	h.leader = s.LeaderID
-	// The first release does not report the term of its last entry. Its current term is an upper bound.
-	if h.isMissing() && s.LastLog > 0 {
-		h.Log = protocol.LogPosition{Term: s.Term, Index: s.LastLog}
-	}
 	switch {
 	case h.isMissing():
 		h.State = "has no data"

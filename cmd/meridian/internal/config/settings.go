@@ -30,13 +30,10 @@ func (c *Config) Settings(paths ...string) (settings []string, err error) {
 // from the defaults. Secret references are left out, and so are the backup settings if backups.to is empty.
 func (c *Config) SharedSettings() ([]string, error) {
 	paths := []string{"region", "listen.names", "listen.api.proxies", "listen.api.prefer_http2",
-		"limits", "export", "peers", "raft", "aws",
+		"limits", "export", "peers", "raft", "aws", "audit.trail", "audit.sync", "audit.keep",
 		"access.root.id", "access.root.min_signature", "access.root.previous.id", "access.root.previous.min_signature"}
 	if c.Backups.To != "" {
 		paths = append(paths, "backups")
-	}
-	if c.Audit != Defaults().Audit { // older builds reject these settings, so omit them unless needed
-		paths = append(paths, "audit.trail", "audit.sync", "audit.keep")
 	}
 	if IsExposed(c.Listen.Ops.Address) { // balancers and monitoring must reach every node
 		paths = append(paths, "listen.ops.address")

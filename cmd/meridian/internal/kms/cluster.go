@@ -93,8 +93,8 @@ func (c *Client) CheckFloorLevel(ctx context.Context) error {
 		levels.FeatureLevel, protocol.FloorLevel, FloorAdvice)
 }
 
-// FloorAdvice says how to raise another region to protocol.FloorLevel. A region of this version raises itself.
-const FloorAdvice = "If it runs 0.9.0, run meridian cluster upgrade there. If it is older, " + protocol.UpgradeStep
+// FloorAdvice says how to raise another region to protocol.FloorLevel. Supported versions raise it themselves.
+const FloorAdvice = "If it runs a version before " + protocol.OldestMixedVersion + ", " + protocol.UpgradeStep
 
 // RaiseFeatureLevel raises the region to the highest level that all its nodes support.
 func (c *Client) RaiseFeatureLevel(ctx context.Context) (FeatureLevels, error) {

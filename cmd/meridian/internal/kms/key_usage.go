@@ -75,9 +75,7 @@ type KeyUsage struct {
 	Withheld       []string       `json:"withheld,omitempty"`            // missing permissions that hid some data
 	UsageCoverage
 
-	// Only KeyUsageByDay sets these.
-	Days             []DailyCalls `json:"-"`
-	NodesWithoutDays []string     `json:"-"` // their calls are in Calls, but not in Days
+	Days []DailyCalls `json:"-"` // only KeyUsageByDay sets it
 }
 
 // DailyCalls counts the calls of a principal on one day.

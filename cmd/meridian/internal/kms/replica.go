@@ -37,7 +37,6 @@ func (c *Client) DescribeReplicas(ctx context.Context, ref string) (ReplicatedKe
 type ReplicaQuery struct {
 	Live bool // the region also asks each key's other regions
 	// SkipPaired lets the region leave out the paired keys that have no third region and are not pending deletion.
-	// Earlier releases ignore it.
 	SkipPaired bool `param:"optional"`
 }
 

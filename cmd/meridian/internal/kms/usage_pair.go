@@ -135,7 +135,6 @@ func (u *KeyUsage) add(other *KeyUsage) {
 	u.UsageCoverage.add(other.UsageCoverage)
 	u.Calls += other.Calls
 	u.Days = append(u.Days, other.Days...)
-	u.NodesWithoutDays = append(u.NodesWithoutDays, other.NodesWithoutDays...)
 	u.Withheld = appendNew(u.Withheld, other.Withheld...)
 	for i := range u.Versions {
 		v := &u.Versions[i]

@@ -63,8 +63,7 @@ func (s TrustSelector) Equal(other TrustSelector) bool {
 	return s.Subject == other.Subject && slices.Equal(s.Claims, other.Claims)
 }
 
-// addTo sets the parameter Claims if there are any or if isExact is set, and otherwise Subject. An earlier release
-// rejects the first form.
+// addTo sets the parameter Claims if there are any or if isExact is set, and otherwise Subject.
 func (s TrustSelector) addTo(p params, isExact bool) params {
 	if len(s.Claims) == 0 && !isExact {
 		return p.set("Subject", s.Subject)

@@ -9,9 +9,6 @@ import (
 	"meridian/store"
 )
 
-// oldestMixedBuild is the oldest version that may run in one region with this one.
-const oldestMixedBuild = "0.9.0"
-
 // AwaitsRaise reports whether a node supports a feature level that an operator may raise the region to. A region below
 // store.FloorLevel needs no operator.
 func (r *Status) AwaitsRaise() bool {
@@ -22,7 +19,8 @@ func (r *Status) AwaitsRaise() bool {
 func (r *Status) addOldBuilds(members []*member) {
 	for _, m := range members {
 		if m.hasOldBuild() {
-			r.addProblem("", fmt.Sprintf("%s runs a version before %s: %s", m.ID, oldestMixedBuild, protocol.UpgradeStep))
+			r.addProblem("", fmt.Sprintf("%s runs a version before %s: %s",
+				m.ID, protocol.OldestMixedVersion, protocol.UpgradeStep))
 		}
 	}
 }
@@ -32,7 +30,7 @@ func (m *member) hasOldBuild() bool {
 		return false
 	}
 	if version := "v" + m.Status.Build; semver.IsValid(version) {
-		return semver.Compare(version, "v"+oldestMixedBuild) < 0
+		return semver.Compare(version, "v"+protocol.OldestMixedVersion) < 0
 	}
 	return m.isActiveVoter() && m.Status.BuildLevel == 0 // 0.1.0 reports no build, and neither does a starting node
 }

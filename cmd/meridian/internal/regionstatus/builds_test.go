@@ -23,16 +23,16 @@ func TestMemberWithAnUnsupportedBuildIsNamed(t *testing.T) {
 		isNamed bool
 	}{
 		{"", 0, true}, // 0.1.0
-		{"0.8.0+51593db6.modified", 10, true},
-		{"0.9.0+3db71a75", 10, false},
-		{"0.10.0", 10, false},
+		{"0.9.0+3db71a75.modified", 10, true},
+		{"0.10.0+ac7457b2", 10, false},
+		{"0.11.0", 10, false},
 		{"", 10, false},
 	} {
 		b := serving("b", "follower", 10)
 		b.Status.Build = tc.build
 		b.Status.BuildLevel = tc.level
 		view, _ := statusAndText([]protocol.MemberStatus{serving("a", "leader", 10), b, serving("c", "follower", 10)})
-		isNamed := view.WorstProblem() == "b runs a version before 0.9.0: "+protocol.UpgradeStep
+		isNamed := view.WorstProblem() == "b runs a version before 0.10.0: "+protocol.UpgradeStep
 		if isNamed != tc.isNamed {
 			t.Errorf("build %q of level %d: got %v; want b named: %t", tc.build, tc.level, view.Problems, tc.isNamed)
 		}
@@ -56,7 +56,7 @@ func TestPartnerBelowTheFloorIsOnlyAWarning(t *testing.T) {
 		if view.State != StateOK {
 			t.Errorf("partner at level %d: got the state %s, want %s", level, view.State, StateOK)
 		}
-		if got := strings.Contains(view.WorstProblem(), "meridian cluster upgrade there"); got != wantWarning {
+		if got := strings.Contains(view.WorstProblem(), protocol.UpgradeStep); got != wantWarning {
 			t.Errorf("partner at level %d: got %v; want a warning: %t", level, view.Problems, wantWarning)
 		}
 	}

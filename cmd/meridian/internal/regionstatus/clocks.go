@@ -14,7 +14,7 @@ const (
 )
 
 // addClocks lists the members' clocks if they differ. It blames no node, because the majority may be wrong. now is the
-// clock of this host, which shows an error that all nodes share. Nodes up to 0.9.0 report no clock.
+// clock of this host, which shows an error that all nodes share. A starting node may report no clock.
 func (r *Status) addClocks(members []*member, now time.Time) {
 	var clocks []time.Time
 	var readings []string

@@ -30,7 +30,7 @@ func (r *Status) addHandshakeQueues(members []*member) {
 }
 
 // addUncheckedPair warns if a paired region expects balancers, and none checks any of its nodes. A member that is
-// unreachable, has just started or runs an earlier release may be checked, so it prevents the warning.
+// unreachable or has just started may be checked, so it prevents the warning.
 func (r *Status) addUncheckedPair(members []*member) {
 	hasProxies := false
 	for _, m := range members {

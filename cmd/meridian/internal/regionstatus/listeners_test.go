@@ -23,7 +23,7 @@ func TestStatusWarnsIfNoBalancerChecksAPairedRegion(t *testing.T) {
 		"no node is checked":    {[3]report{unchecked, unchecked, unchecked}, true},
 		"only one has proxies":  {[3]report{direct, unchecked, direct}, true},
 		"one is checked or new": {[3]report{unchecked, unchecked, checked}, false},
-		"one is older":          {[3]report{unchecked, unchecked, {}}, false},
+		"one is starting":       {[3]report{unchecked, unchecked, {}}, false},
 		"no proxies":            {[3]report{direct, direct, direct}, false},
 	} {
 		all := pairedMembers("leader")

@@ -236,7 +236,7 @@ func (m *member) nodeStatus(summary *memberSummary, maxApplied uint64) Node {
 		Role:          "non-voter",
 		Address:       m.Address,
 		LatencyMillis: milliseconds(m.Took),
-		NotServing:    m.notServingReason(summary.hasLeader()),
+		NotServing:    m.notServingReason(),
 		Error:         m.Error,
 	}
 	if m.Voter {

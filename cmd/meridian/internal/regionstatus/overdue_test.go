@@ -3,7 +3,6 @@ package regionstatus
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"meridian/cluster/protocol"
 )
@@ -18,7 +17,7 @@ func TestOverdueKeysAreReportedAndLeaveTheRegionHealthy(t *testing.T) {
 		protocol.MaxOverdueKeys:     "of at least 100000 keys",
 	} {
 		all := []protocol.MemberStatus{serving("a", "leader", 10), serving("b", "follower", 10), serving("c", "follower", 10)}
-		all[0].Status.Leading = &protocol.LeaderStatus{Commits: true, CommitDelay: new(time.Duration), OverdueKeys: count}
+		all[0].Status.Leading = &protocol.LeaderStatus{Commits: true, OverdueKeys: count}
 		view := statusFromOps(&protocol.OpsStatus{Ready: true, Status: all[0].Status, Members: all})
 		if view.State != StateOK || len(view.Problems) != min(count, 1) || !strings.Contains(view.WorstProblem(), want) {
 			t.Errorf("%d keys: got the state %s and the problems %q, want %s and %q", count, view.State, view.Problems, StateOK, want)

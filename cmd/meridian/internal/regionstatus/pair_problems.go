@@ -235,7 +235,7 @@ func nameExamples(names []string, total int) string {
 	return strings.Join(names, ", ")
 }
 
-// accountHint names the account that a rebuilt partner needs. Earlier releases do not report it.
+// accountHint names the account that a rebuilt partner needs.
 func accountHint(account string) string {
 	if account == "" {
 		return ""

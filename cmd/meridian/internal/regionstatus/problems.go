@@ -48,7 +48,7 @@ func (r *Status) addMemberProblems(m *member, summary *memberSummary, duplicates
 	runsElsewhere := m.Status == nil && slices.ContainsFunc(duplicates, m.hasMovedTo)
 	text := m.notServingProblem(summary.hasLeader())
 	if text != "" && !runsElsewhere {
-		r.addProblem(notServingRunbook(m.notServingReason(summary.hasLeader())), m.ID+" "+text)
+		r.addProblem(notServingRunbook(m.notServingReason()), m.ID+" "+text)
 	}
 	if m.Status != nil && m.Status.CannotLead != "" && !hasDiskProblem {
 		r.addProblem(runbookWritesStalled, fmt.Sprintf(
@@ -123,7 +123,7 @@ func (r *Status) addCorruption(id string, d protocol.DiskStatus) {
 // notServingProblem explains why a member does not serve, as a sentence without its subject, or returns "". A missing
 // lease is reported only if hasLeader is set: without a leader it is the region's problem, not each member's.
 func (m *member) notServingProblem(hasLeader bool) string {
-	switch m.notServingReason(hasLeader) {
+	switch m.notServingReason() {
 	case reasonDown:
 		text := "is not responding (" + rootCause(m.Error) +
 			"). Start it; if it exits, check its log; if it is running, " +
@@ -162,8 +162,7 @@ func (m *member) notServingProblem(hasLeader bool) string {
 	return ""
 }
 
-// noLeaseProblem explains why a node has no lease although the region has a leader. A node before 0.4.0 does not report
-// that its lag is the cause, but it does report a leader that fails to respond.
+// noLeaseProblem explains why a node has no lease although the region has a leader.
 func noLeaseProblem(s *protocol.NodeStatus) string {
 	if s.Disk.Problem != "" {
 		return "rejects requests because it cannot follow the leader without its disk"
@@ -234,7 +233,7 @@ func (r *Status) addDuplicateNodes(members []*member, duplicates []protocol.Dupl
 	for _, duplicate := range duplicates {
 		reportsItself := func(m *member) bool {
 			return m.hasMovedTo(duplicate) && !duplicate.Foreign &&
-				m.notServingReason(true) == protocol.NotReadyUnreachable && m.Status.Address == duplicate.Address
+				m.notServingReason() == protocol.NotReadyUnreachable && m.Status.Address == duplicate.Address
 		}
 		if !slices.ContainsFunc(members, reportsItself) {
 			r.addProblem(duplicateRunbook(duplicate), duplicate.String())

@@ -81,7 +81,7 @@ type Node struct {
 	NotServing  string `json:"refuses,omitempty"`
 	DiskLow     bool   `json:"disk_low"`
 	DiskProblem string `json:"disk_problem,omitempty"` // why the disk can store nothing now
-	Build       string `json:"build,omitempty"`        // the first release does not report it
+	Build       string `json:"build,omitempty"`
 	Error       string `json:"error,omitempty"`
 
 	Endpoint     string                      `json:"-"` // the URL of the node's API; empty if unknown
@@ -233,8 +233,7 @@ func (r *Status) Write(w io.Writer, p *cliout.Printer) {
 		}
 	}
 	if r.FeatureLevel > 0 && r.FeatureLevel < store.FloorLevel {
-		fmt.Fprintf(w, "builds   feature level %d: a version after 0.9.0 raises it to %d by itself\n",
-			r.FeatureLevel, store.FloorLevel)
+		fmt.Fprintf(w, "builds   feature level %d: the region raises it to %d by itself\n", r.FeatureLevel, store.FloorLevel)
 	}
 	if r.AwaitsRaise() {
 		fmt.Fprintf(w,

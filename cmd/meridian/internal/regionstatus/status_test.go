@@ -26,16 +26,9 @@ func serving(id, role string, applied uint64) protocol.MemberStatus {
 		BuildLevel: store.FeatureLevel,
 	}
 	if role == "leader" {
-		s.Leading = &protocol.LeaderStatus{Commits: true, CommitDelay: new(time.Duration)}
+		s.Leading = &protocol.LeaderStatus{Commits: true}
 	}
 	return protocol.MemberStatus{ID: id, Address: id + ":1", Voter: true, Status: s}
-}
-
-// firstRelease removes the fields that nodes of the first release do not report.
-func firstRelease(m protocol.MemberStatus) protocol.MemberStatus {
-	m.Status.Refuses = nil
-	m.Status.Leading = nil
-	return m
 }
 
 func notServing(id string, reasons ...string) protocol.MemberStatus {
@@ -47,9 +40,7 @@ func notServing(id string, reasons ...string) protocol.MemberStatus {
 func sealed(m protocol.MemberStatus) protocol.MemberStatus {
 	m.Status.Sealed = true
 	m.Status.SealError = "no root key"
-	if m.Status.Refuses != nil {
-		m.Status.Refuses = []string{protocol.NotReadySealed}
-	}
+	m.Status.Refuses = []string{protocol.NotReadySealed}
 	return m
 }
 
@@ -241,32 +232,6 @@ func TestRegionStateReflectsTheServiceThatCallersGet(t *testing.T) {
 			"no region yet", members{formingMember("a", ""), formingMember("b", ""), down("c", "x")},
 			"refused", "none", "refused", FailureTolerance{0, 0}, "no leader is elected",
 		},
-
-		// Nodes of the first release report neither why they reject calls, nor whether a leader accepts writes.
-		{
-			"old, whole", members{
-				firstRelease(serving("a", "leader", 10)),
-				firstRelease(serving("b", "follower", 10)),
-				firstRelease(serving("c", "follower", 10)),
-			},
-			"ok", "all", "taken", FailureTolerance{1, 1}, "",
-		},
-		{
-			"old leader", members{firstRelease(serving("a", "leader", 10)), b, c},
-			"ok", "all", "taken", FailureTolerance{1, 1}, "",
-		},
-		{
-			"old follower", members{leader, b, firstRelease(serving("c", "follower", 10))},
-			"ok", "all", "taken", FailureTolerance{1, 1}, "",
-		},
-		{
-			"old, one sealed", members{leader, b, firstRelease(sealed(serving("c", "follower", 10)))},
-			"reduced", "some", "taken", FailureTolerance{1, 1}, "c is sealed: no root key",
-		},
-		{
-			"old, two of three down", members{firstRelease(serving("a", "candidate", 10)), down("b", "x"), down("c", "y")},
-			"refused", "none", "refused", FailureTolerance{0, 0}, "no quorum",
-		},
 	} {
 		view := statusFromOps(&protocol.OpsStatus{Status: tc.members[0].Status, Members: tc.members})
 		first := ""
@@ -294,7 +259,7 @@ func TestRegionStateReflectsTheServiceThatCallersGet(t *testing.T) {
 // If commits stall or a follower falls behind, the summary gives the likely cause, such as a disk that takes more than
 // 50 ms for a write. Each case has the leader, the third member, and the expected state and text.
 func TestCheckNamesTheCauseOfADelay(t *testing.T) {
-	leader := func(delay *time.Duration, commits bool) protocol.MemberStatus {
+	leader := func(delay time.Duration, commits bool) protocol.MemberStatus {
 		m := serving("a", "leader", 10)
 		m.Status.Leading = &protocol.LeaderStatus{Commits: commits, CommitDelay: delay}
 		return m
@@ -311,14 +276,13 @@ func TestCheckNamesTheCauseOfADelay(t *testing.T) {
 		return notServing("c", protocol.NotReadyBehind, protocol.NotReadyNoLease)
 	}
 	healthy := serving("a", "leader", 10)
-	stalled := leader(new(protocol.MaxCommitDelay+1), false)
+	stalled := leader(protocol.MaxCommitDelay+1, false)
 	follower := serving("c", "follower", 10)
 	for _, c := range []struct {
 		leader, third protocol.MemberStatus
 		state, text   string
 	}{
-		{leader(new(protocol.MaxCommitDelay), true), follower, StateOK, "writes ok"},
-		{leader(nil, true), follower, StateOK, "Not checked: whether writes commit (upgrade all nodes"},
+		{leader(protocol.MaxCommitDelay, true), follower, StateOK, "writes ok"},
 		{stalled, follower, StateUnavailable, "writes REJECTED. writes do not commit in time: on a, the leader"},
 		{stalled, writing(serving("c", "follower", 10), time.Minute), StateUnavailable, "slow disk of c (1m0s for a write)"},
 		{healthy, writing(behind(), 50*time.Millisecond), StateDegraded, "behind the leader. If this persists"},
@@ -386,11 +350,10 @@ func TestReportsOfSeveralNodesAreCombined(t *testing.T) {
 			t.Errorf("c is shown as %+v, want it reachable but without a lease", got)
 		}
 	})
-	t.Run("a node of the first release that is not ready", func(t *testing.T) {
-		old := firstRelease(serving("b", "follower", 10))
-		old.Status.Sealed = false
+	t.Run("a node whose readiness check alone gives a reason", func(t *testing.T) {
+		unready := serving("b", "follower", 10)
 		view := statusFromOps(&protocol.OpsStatus{
-			Status: old.Status, NotReady: "cluster: no leader could be reached in time", Members: members{a, old, c},
+			Status: unready.Status, NotReady: "cluster: no leader could be reached in time", Members: members{a, unready, c},
 		})
 		const want = "b is not ready: cluster: no leader"
 		if view.Reads != readsSome || !strings.Contains(view.Problems[0].Text, want) {

@@ -86,7 +86,7 @@ func TestSlowWritesAreNotCalledRejected(t *testing.T) {
 		{651 * ms, 3001 * ms, writesRejected},
 	} {
 		a := serving("a", "leader", 10)
-		a.Status.Leading = &protocol.LeaderStatus{Commits: true, CommitDelay: &test.commit, SyncTime: test.sync}
+		a.Status.Leading = &protocol.LeaderStatus{Commits: true, CommitDelay: test.commit, SyncTime: test.sync}
 		got := statusFromOps(&protocol.OpsStatus{Status: a.Status, Members: []protocol.MemberStatus{a}})
 		if got.Writes != test.writes || !strings.Contains(got.WorstProblem(), "has waited for") {
 			t.Errorf("syncs of %v, commits of %v: got %q; want writes %s, and a warning",

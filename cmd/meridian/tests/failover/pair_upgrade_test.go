@@ -3,10 +3,8 @@
 package failover
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
-	"flag"
 	"os/exec"
 	"strings"
 	"testing"
@@ -21,11 +19,9 @@ import (
 	"meridian/store/storetest/must"
 )
 
-var creatorBinary = flag.String("upgrade.creator", "", "the meridian binary of a release below the floor, which creates the pair")
-
 // Two paired regions run the last release. They are upgraded node by node, one region after the other, then downgraded,
 // and upgraded again. No read or write may fail. At each step, a key that is disabled in one region must be disabled in
-// the other. With -upgrade.creator, both regions begin below the floor.
+// the other.
 //
 // Afterwards, one region declares the other lost (a takeover). It must then reject an EnableKey that was signed before
 // the takeover, because that request could be a replay.
@@ -71,31 +67,16 @@ func startPairOfLastRelease(t *testing.T) (*harness.Regions, *operator) {
 	clitest.Isolate(t)
 	r := harness.PrepareRegions(t, 2, 3)
 	nodes := r.Layout.Nodes()
-	creator := cmp.Or(*creatorBinary, *olderBinary)
-	startBuild(r, creator, nodes...)
+	startBuild(r, *olderBinary, nodes...)
 	r.WaitReady(nodes...)
 	for _, region := range r.Layout.Regions {
 		transportKey(t, r.Client(region))
 	}
 	o := &operator{t: t, regionsFile: r.RegionsFile()}
 	first := r.Layout.Regions[0]
-	pairing := exec.Command(creator, "region", "pair", o.regionsFile, "--regions", o.regionsFile, "--region", first.ID)
+	pairing := exec.Command(*olderBinary, "region", "pair", o.regionsFile, "--regions", o.regionsFile, "--region", first.ID)
 	if out, err := pairing.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %v: %s", pairing, err, out)
-	}
-	if *creatorBinary == "" {
-		return r, o
-	}
-	r.Stop(nodes...)
-	startBuild(r, *olderBinary, nodes...)
-	r.WaitReady(nodes...)
-	for _, n := range nodes {
-		var page protocol.OpsStatus
-		_, body := r.Get(n, "/status")
-		must.OK(t, json.Unmarshal([]byte(body), &page))
-		if level := page.Status.FeatureLevel; level >= store.FloorLevel {
-			t.Fatalf("%s has feature level %d before the upgrade, want less than %d", n.ID, level, store.FloorLevel)
-		}
 	}
 	return r, o
 }

@@ -272,11 +272,6 @@ var (
 		pass:  "no client call fails, permissions persist and the audit log has no gap",
 		spare: 2,
 	}
-	upgradeFromBelowFloor = scenario{
-		name:  "rolling upgrade from below the floor",
-		fault: "upgrade from the last release at a low feature level, the leader last; then downgrade",
-		pass:  "the first upgraded follower raises the level, and no client call fails",
-	}
 )
 
 // leaveAlone injects no fault, and checks that every request gets a definite response.

@@ -20,51 +20,27 @@ import (
 	"meridian/store"
 )
 
-var (
-	earlier = flag.String("upgrade.from", "", "the meridian binary of the release that a region is upgraded from")
-	creator = flag.String("upgrade.creator", "", "the meridian binary of a release below the floor, which creates the region")
-)
+var earlier = flag.String("upgrade.from", "", "the meridian binary of the release that a region is upgraded from")
 
 // No client call fails while a region under load is upgraded node by node from the last release, downgraded, upgraded
 // again, and given new members.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel() // The gate runs it beside TestStoppedRegionStartsOnThisBuild, which mostly waits.
-	startUpgrade(t, rollingUpgrade, func(*run) {}, upgradeThereAndBack)
-}
-
-// A region runs the last release, but still has the feature level of the release that created it. Its leader would not
-// raise that level for a day, so the first upgraded follower must do so. No client call may fail.
-func TestRollingUpgradeFromBelowTheFloor(t *testing.T) {
-	if *creator == "" {
-		t.Fatal("-upgrade.creator has to name the binary of a release below the floor")
-	}
-	create := func(r *run) {
-		r.startRelease(*creator)
-		r.region.stop(r.region.nodes...)
-	}
-	startUpgrade(t, upgradeFromBelowFloor, create, upgradeLeaderLast)
-}
-
-// startUpgrade runs a scenario on a region of the last release, beside clients whose calls must all succeed. The
-// function create may give the region a history before that release starts.
-func startUpgrade(t *testing.T, s scenario, create func(*run), steps func(*upgrade)) {
 	if *earlier == "" {
 		t.Fatal("-upgrade.from has to name the binary of the last release")
 	}
+	s := rollingUpgrade
 	s.steady = true
 	s.smooth = true
 	s.overlap = 1000
 	s.load = sizes{writers: 2, readers: 2, crypto: 1, trials: 4, contenders: 2}
 	s.set = append([]string{frequentStateChecks}, frequentSnapshots...)
-	s.prepare = func(r *run) {
-		create(r)
-		r.install(*earlier, r.region.nodes...)
-	}
+	s.prepare = func(r *run) { r.install(*earlier, r.region.nodes...) }
 	s.run = func(r *run) {
 		clients := startClients(r)
 		u := &upgrade{run: r}
 		u.checkCiphertexts()
-		steps(u)
+		upgradeThereAndBack(u)
 		clients.end()
 		// Each restart may lose one request, by closing an idle connection just as the request arrives on it.
 		r.countUnanswered(r.rounds)
@@ -93,24 +69,6 @@ func upgradeThereAndBack(u *upgrade) {
 	u.replaceAll(*earlier)
 	u.replaceAll(harness.Binary)
 	u.changeMembers()
-}
-
-// upgradeLeaderLast upgrades a region that is below the floor, and then puts the last release back.
-func upgradeLeaderLast(u *upgrade) {
-	leader := u.region.leader()
-	followers := u.region.without(leader)
-	if level := u.status(leader).FeatureLevel; level >= store.FloorLevel {
-		u.Fatalf("the region has feature level %d before the upgrade, want less than %d", level, store.FloorLevel)
-	}
-	u.replace(followers[0], harness.Binary, func() {})
-	u.awaitLevel(store.FloorLevel)
-	if u.region.leader() == followers[0] {
-		u.Fatalf("%s has become the leader, so the test does not show that a follower raises the level", followers[0].ID)
-	}
-	u.createUser()
-	u.replace(followers[1], harness.Binary, func() {})
-	u.replace(leader, harness.Binary, func() {})
-	u.replaceAll(*earlier)
 }
 
 // upgrade is the state of a region's upgrade.

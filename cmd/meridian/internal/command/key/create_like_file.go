@@ -38,8 +38,7 @@ func readKeyList(s *cli.Session, path string) ([]kms.Key, error) {
 		k.Aliases = slices.DeleteFunc(k.Aliases, func(alias string) bool { return alias == protocol.FirstAlias })
 		if property, permission := unknownProperty(*k); property != "" {
 			return nil, clierr.UsageError("--like: the list does not show the %s of key %s; nothing was created. List "+
-				"the keys again as a user with %s. Both the command and the region must be newer than 0.9.0",
-				property, k.ID, permission)
+				"the keys again as a user with %s", property, k.ID, permission)
 		}
 		for _, name := range append([]string{k.ID}, k.Aliases...) {
 			if seen[name] {
