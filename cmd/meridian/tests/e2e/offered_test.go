@@ -76,8 +76,7 @@ func expectNames(t *testing.T, read func([]byte, any) error, now, before []byte)
 	}
 	names := namesIn(documents[0], "")
 	for name := range namesIn(documents[1], "") {
-		// The schema of 0.9.0 describes this string as an array.
-		if !names[name] && !strings.HasPrefix(name, "/$defs/user export/properties/users/items/properties/sealed/") {
+		if !names[name] {
 			t.Errorf("this released field is missing: %s", name)
 		}
 	}
