@@ -150,8 +150,7 @@ func TestThrottledRowsAreSentAgainInOrder(t *testing.T) {
 	})
 }
 
-// With many rows, large rows or a large context, no request exceeds the API's limits on items and bytes. The first
-// request has its own size limit, firstRequestBytes.
+// With many rows, large rows or a large context, no request exceeds the API's limits on items and bytes.
 func TestRequestsStayWithinTheLimits(t *testing.T) {
 	context := strings.Repeat("<", crypto.MaxContextBytes-len(`{"a":""}`))
 	large := fmt.Sprintf(`{"plaintext":%q,"key_id":%q}`+"\n",
@@ -168,14 +167,11 @@ func TestRequestsStayWithinTheLimits(t *testing.T) {
 		if test.context != "" {
 			b.format.context = contextWith(t, test.context)
 		}
-		var nextLimit atomic.Int64
-		nextLimit.Store(firstRequestBytes)
 		connectRun(t, b, func(w http.ResponseWriter, r *http.Request) {
 			items := strings.Count(r.PostFormValue(protocol.ParamItems), `"Plaintext"`)
-			limit := nextLimit.Swap(protocol.MaxBatchBytes)
-			if items > protocol.MaxBatchItems || r.ContentLength > limit {
+			if items > protocol.MaxBatchItems || r.ContentLength > protocol.MaxBatchBytes {
 				t.Errorf("%s: a request has %d items and %d bytes; want at most %d and %d",
-					name, items, r.ContentLength, protocol.MaxBatchItems, limit)
+					name, items, r.ContentLength, protocol.MaxBatchItems, protocol.MaxBatchBytes)
 			}
 			const item = `{"CiphertextBlob":"AAAA"}`
 			fmt.Fprintf(w, `{"Items":{"Item":[%s%s]}}`, strings.Repeat(item+",", items-1), item)
