@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"unicode/utf8"
 
@@ -22,10 +23,11 @@ func ContextJSON(pairs []string) (string, error) {
 	for _, pair := range pairs {
 		key, value, ok := strings.Cut(pair, "=")
 		if !ok || key == "" {
-			return "", clierr.UsageError("context %q: expected NAME=VALUE", pair)
+			// The text may be a plaintext that followed an unset variable.
+			return "", clierr.UsageError("context: expected NAME=VALUE")
 		}
 		if !utf8.ValidString(pair) {
-			return "", clierr.UsageError("context %q is not valid UTF-8", pair)
+			return "", clierr.UsageError("context: %q or its value is not valid UTF-8", key)
 		}
 		if _, duplicate := context[key]; duplicate {
 			return "", clierr.UsageError("context: %q is given twice", key)
@@ -51,27 +53,41 @@ func ParseContext(pairs []string) (crypto.Context, error) {
 	return crypto.ParseContext([]byte(text))
 }
 
-// joinedPairsAnnotation holds a value of a context flag that has the form a=b,c=d.
-const joinedPairsAnnotation = "meridian-joined-pairs"
+// ambiguityAnnotation holds the reason why a value of a context flag is probably not the single pair that it is read
+// as, and what to pass instead.
+const ambiguityAnnotation = "meridian-ambiguous-context"
 
-// CheckNewContext rejects a=b,c=d in a flag whose context binds a new ciphertext or a permission. That is one pair
-// here, but two for the AWS CLI. Commands that only read must accept it, because existing ciphertexts may have it.
+// CheckNewContext rejects an ambiguous value in a flag whose context binds a new ciphertext or a permission, because the
+// intended context would not match it. Commands that only read must accept it, because existing ciphertexts may have it.
 func CheckNewContext(flag *pflag.Flag) error {
-	joined := flag.Annotations[joinedPairsAnnotation]
-	if joined == nil {
-		return nil
+	if ambiguity := flag.Annotations[ambiguityAnnotation]; ambiguity != nil {
+		return clierr.UsageError("%s", ambiguity[0])
 	}
-	var separate []string
-	for _, pair := range splitAtCommas(joined[0]) {
-		separate = append(separate, "--"+flag.Name+" "+QuoteContextPair(pair))
+	return nil
+}
+
+// describeAmbiguity returns the text for ambiguityAnnotation, or "" if text is clearly one NAME=VALUE pair.
+func describeAmbiguity(flag, text string) string {
+	pairs := splitAtCommas(text)
+	switch {
+	case strings.HasPrefix(strings.TrimSpace(strings.TrimPrefix(text, "\ufeff")), "{") && strings.Contains(text, "="):
+		return fmt.Sprintf(`--%s is not valid JSON. Write it like {"NAME":"VALUE"}, or repeat the flag for each pair`, flag)
+	case strings.ContainsAny(text, "\r\n"):
+		return fmt.Sprintf("--%s has a line break or a carriage return. Remove it, and repeat the flag for each pair. "+
+			`For a value with one, pass JSON such as {"NAME":"one\ntwo"}`, flag)
+	case len(pairs) == 1:
+		return ""
 	}
-	return clierr.UsageError("a comma does not separate the pairs of --%s. For several pairs, pass %s. "+
-		"For one value with commas, pass --%[1]s %[3]s", flag.Name, strings.Join(separate, " "), QuoteContextPair(joined[0]))
+	for i, pair := range pairs { // the AWS CLI reads a=b,c=d as two pairs
+		pairs[i] = "--" + flag + " " + QuoteContextPair(pair)
+	}
+	return fmt.Sprintf("a comma does not separate the pairs of --%s. For several pairs, pass %s. "+
+		"For one value with commas, pass --%[1]s %[3]s", flag, strings.Join(pairs, " "), QuoteContextPair(text))
 }
 
 // QuoteContextPair returns NAME=VALUE as a word for a shell, in JSON if CheckNewContext would reject it otherwise.
 func QuoteContextPair(pair string) string {
-	if len(splitAtCommas(pair)) == 1 {
+	if len(splitAtCommas(pair)) == 1 && !strings.ContainsAny(pair, "{\r\n") {
 		return cliout.ShellQuote(pair)
 	}
 	name, value, _ := strings.Cut(pair, "=")
@@ -82,7 +98,7 @@ func QuoteContextPair(pair string) string {
 // splitAtCommas splits text at each comma that is followed by NAME=VALUE.
 func splitAtCommas(text string) (pairs []string) {
 	for i, part := range strings.Split(text, ",") {
-		if trimmed := strings.TrimSpace(part); i == 0 || IsPair(trimmed) {
+		if trimmed := strings.TrimSpace(part); i == 0 || isPair(trimmed) {
 			pairs = append(pairs, trimmed)
 		} else {
 			pairs[len(pairs)-1] += "," + part

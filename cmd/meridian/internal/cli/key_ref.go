@@ -100,6 +100,19 @@ func (s *Session) KeyRef(ctx context.Context, ref string) (string, error) {
 	return "", clierr.UsageError("%s", text)
 }
 
+// KeyRefOrSecret is KeyRef for an argument that a slip may have filled with a plaintext. Unless the argument has the
+// form of a key, it appears neither in the error nor in a request.
+func (s *Session) KeyRefOrSecret(ctx context.Context, ref string) (string, error) {
+	ref, err := s.NativeKeyRef(ctx, strings.TrimSpace(ref))
+	switch {
+	case err != nil || IsFullKeyRef(ref):
+		return ref, err
+	case isIDPrefix(ref) && s.isInteractive():
+		return s.findByIDPrefix(ctx, ref)
+	}
+	return "", clierr.UsageError("the first argument does not identify a key: expected alias/NAME, a full key id or an ARN")
+}
+
 // KeyID is like KeyRef for actions that do not accept aliases: it resolves an alias to its key's id, which needs the
 // permission to describe the key. It returns a key's ARN unchanged.
 func (s *Session) KeyID(ctx context.Context, ref string) (string, error) {
