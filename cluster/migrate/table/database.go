@@ -147,12 +147,13 @@ const (
 
 // layout holds the results of inspecting a table.
 type layout struct {
-	name       string // quoted, with its schema
-	key        keyColumns
-	blobKind   columnKind // kindText or kindBytes
-	maxBlobLen int64      // capacity of the blob column in characters or bytes; 0 if unlimited
-	rows       int64      // estimated row count; -1 if unknown
-	versioned  bool       // the database keeps the old versions of the rows
+	name        string // quoted, with its schema
+	key         keyColumns
+	blobKind    columnKind // kindText or kindBytes
+	maxBlobLen  int64      // capacity of the blob column in characters or bytes; 0 if unlimited
+	rows        int64      // estimated row count; -1 if unknown
+	partitioned bool
+	versioned   bool // the database keeps the old versions of the rows
 	// flushDelay is how long after a commit the server may still lose it in a crash.
 	flushDelay time.Duration
 	children   []string // the tables that inherit from this one, directly or not

@@ -83,22 +83,32 @@ FROM generate_series(1, %d) AS n`, partitions, rows))
 	}
 }
 
-// The count of a page reads the index only within the page, also if all rows share the key's leading columns.
+// A page and its count read only their own range, however the rows are spread over the key's leading columns.
 func TestPageOfACompositeKeyReadsOnlyItsRange(t *testing.T) {
-	s := servers(t)["postgres"]
-	s.create(t, "skewed", "app text, tenant int, id bigint, b text, PRIMARY KEY (app, tenant, id)")
-	s.exec(t, "INSERT INTO skewed SELECT 'shop', n / 50000, n, 'YWJj' FROM generate_series(1, 99999) AS n")
-	s.exec(t, "VACUUM ANALYZE skewed")
-	db := s.open(t, Spec{Table: "skewed", Key: "app,tenant,id", Blob: "b"}).db.(*sqlDatabase)
-	request := pageRequest{after: new(`["shop","0","100"]`), rows: 100}
-	blocks := counted(t, db, "SELECT pg_stat_get_xact_blocks_fetched('skewed_pkey'::regclass)", func(tx *sql.Tx) error {
-		p, err := db.readPage(t.Context(), tx, request)
-		if err != nil {
-			return err
-		}
-		return db.checkCount(t.Context(), tx, request, p)
-	})
-	if blocks == 0 || blocks > 30 {
-		t.Errorf("a page of 100 rows read %d blocks of an index of about 500, want at most 30", blocks)
+	const counter = `SELECT pg_stat_get_xact_blocks_fetched('skewed_pkey'::regclass) +
+	pg_stat_get_xact_blocks_fetched('skewed'::regclass)`
+	for name, test := range map[string]struct{ key, tenant, after string }{
+		"one application": {"app,tenant,id", "n / 50000", `["shop","0","100"]`},
+		"a large tenant":  {"tenant,id", "CASE n % 200 WHEN 0 THEN 2 + n % 7 ELSE 1 END", `["1","100"]`},
+		"small tenants":   {"tenant,id", "n / 100", `["500","50000"]`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := servers(t)["postgres"]
+			s.create(t, "skewed", "app text, tenant int, id bigint, b text, PRIMARY KEY ("+test.key+")")
+			s.exec(t, "INSERT INTO skewed SELECT 'shop', "+test.tenant+", n, 'YWJj' FROM generate_series(1, 99999) AS n")
+			s.exec(t, "ANALYZE skewed")
+			db := s.open(t, Spec{Table: "skewed", Key: test.key, Blob: "b"}).db.(*sqlDatabase)
+			request := pageRequest{after: &test.after, rows: 1000}
+			blocks := counted(t, db, counter, func(tx *sql.Tx) error {
+				p, err := db.readPage(t.Context(), tx, request)
+				if err != nil {
+					return err
+				}
+				return db.checkCount(t.Context(), tx, request, p)
+			})
+			if blocks == 0 || blocks > 100 {
+				t.Errorf("a page with 1%% of the rows read %d of about 1,100 blocks, want at most 100", blocks)
+			}
+		})
 	}
 }

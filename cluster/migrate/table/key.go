@@ -3,6 +3,7 @@ package table
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -40,8 +41,15 @@ func (k keyColumns) join(texts []string) (string, error) {
 	for i, c := range k {
 		given[c.place] = texts[i]
 	}
+	if !slices.ContainsFunc(given, mayNeedEscapes) { // a run joins each key four times
+		return `["` + strings.Join(given, `","`) + `"]`, nil
+	}
 	key, err := json.Marshal(given)
 	return string(key), err
+}
+
+func mayNeedEscapes(text string) bool {
+	return strings.ContainsFunc(text, func(c rune) bool { return c < ' ' || c > '~' || strings.ContainsRune(`"\<>&`, c) })
 }
 
 // split reverses join.
@@ -49,8 +57,15 @@ func (k keyColumns) split(key string) ([]string, error) {
 	if len(k) == 1 {
 		return []string{key}, nil
 	}
-	var given []string
-	if err := json.Unmarshal([]byte(key), &given); err != nil || len(given) != len(k) {
+	inner, hasStart := strings.CutPrefix(key, `["`)
+	inner, hasEnd := strings.CutSuffix(inner, `"]`)
+	given := strings.Split(inner, `","`)
+	var err error
+	if !hasStart || !hasEnd || slices.ContainsFunc(given, mayNeedEscapes) {
+		given = nil
+		err = json.Unmarshal([]byte(key), &given)
+	}
+	if err != nil || len(given) != len(k) {
 		return nil, fmt.Errorf("%q is not a key of %d columns", key, len(k))
 	}
 	texts := make([]string, len(k))

@@ -50,11 +50,15 @@ func (t *Table) laneCount(mode txMode) int {
 // partSize returns the number of rows for one transaction. A single lane takes the rows of the lanes that the distance
 // calls for, but locks only half as many.
 func (t *Table) partSize(mode txMode) int {
+	least := partRows
+	if t.layout.partitioned { // PostgreSQL plans and locks every partition for each statement
+		least *= 2
+	}
 	switch rows := t.lanes.wanted() * partRows; {
 	case t.laneCount(mode) > 1:
-		return partRows
+		return least
 	case mode == modeWrite:
-		return rows / 2
+		return max(least, rows/2)
 	default:
 		return rows
 	}

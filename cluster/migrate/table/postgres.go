@@ -68,8 +68,13 @@ func (p *postgres) checkNoneHidden(ctx context.Context, tx *sql.Tx) error {
 	return nil
 }
 
-// keyRange compares the leading columns in which both keys agree for equality, and only the others as a row. Before
-// version 18, a comparison of rows ends an index scan only when the first column has passed its bound.
+// keyRange words the comparisons of a composite key so that each page reads only its own part of the index:
+//
+//   - It compares the leading columns in which both keys agree for equality. Before version 18, a comparison of rows
+//     ends an index scan only when the first column has passed its bound.
+//   - The planner judges a comparison of rows by the first column alone. With ">", it would expect none of a large
+//     tenant's remaining rows, and sort them all for each page.
+//   - The planner does not take two such comparisons for a range, and would scan the table to count a page.
 func (p *postgres) keyRange(after, last *string) (condition string, args []any, err error) {
 	var from, to []string
 	if after != nil {
@@ -87,11 +92,18 @@ func (p *postgres) keyRange(after, last *string) (condition string, args []any, 
 	for ; shared < min(len(from), len(to))-1 && from[shared] == to[shared]; shared++ {
 		parts = append(parts, compareColumns(p.key[shared:shared+1], "=", from[shared:], &args))
 	}
-	if after != nil {
-		parts = append(parts, compareColumns(p.key[shared:], ">", from[shared:], &args))
+	compare := func(columns keyColumns, operator string, texts []string) {
+		if texts != nil {
+			parts = append(parts, compareColumns(columns, operator, texts[shared:], &args))
+		}
 	}
-	if last != nil {
-		parts = append(parts, compareColumns(p.key[shared:], "<=", to[shared:], &args))
+	rest := p.key[shared:]
+	compare(rest, ">=", from)
+	compare(rest, "<>", from)
+	compare(rest, "<=", to)
+	if len(rest) > 1 && from != nil && to != nil {
+		compare(rest[:1], ">=", from)
+		compare(rest[:1], "<=", to)
 	}
 	return strings.Join(parts, " AND "), args, nil
 }

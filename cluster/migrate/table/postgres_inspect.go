@@ -51,7 +51,8 @@ FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace WHERE c.oid 
 	p.findTriggers(ctx)
 	p.name = found
 	p.from = found + " AS t"
-	if kind == "p" {
+	p.partitioned = kind == "p"
+	if p.partitioned {
 		return nil
 	}
 	if !p.spec.ForCensus { // no key is unique across a table and its children

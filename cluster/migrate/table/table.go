@@ -69,7 +69,7 @@ func (t *Table) Rows() int64 { return t.layout.rows }
 // whole table, which a run does twice: before it writes, and in its final check.
 func (t *Table) EstimateRun(rows int64) time.Duration {
 	const rowWriteTime = 30 * time.Microsecond // in a near database
-	perRound := int64(t.partSize(modeWrite) * t.laneCount(modeWrite))
+	perRound := int64(min(t.partSize(modeWrite)*t.laneCount(modeWrite), batchRows))
 	rounds := (rows + perRound - 1) / perRound
 	return 2*t.readTime + time.Duration(rounds)*tripsPerTransaction*t.lanes.trip + time.Duration(rows)*rowWriteTime
 }
