@@ -69,23 +69,32 @@ func (d Dir) Backups(origin Origin) (all []protocol.BackupInfo, err error) {
 	return all, err
 }
 
-// prune removes backups until schedule.Keep are left, and never removes the one that was just created. It first removes
-// those that were taken ahead of schedule, so that a burst of new keys does not shorten the history. Backups from
+// prune removes backups until schedule.Keep are left, and never removes the one that was just created. Backups from
 // before a restore are kept, because the wrong backup may have been restored.
 func (d Dir) prune(created Origin, schedule Schedule) error {
-	others, err := d.Backups(created)
+	all, err := d.Backups(created)
+	others := pruningOrder(all, d.backupPath(created), schedule)
+	return cmp.Or(err, removeBackups(others[:max(0, len(others)+1-schedule.Keep)]))
+}
+
+// pruningOrder returns all backups but the file spared, in the order of their removal. Those that were taken ahead of
+// schedule come first, so that a burst of new keys does not shorten the history.
+func pruningOrder(all []protocol.BackupInfo, spared string, schedule Schedule) []protocol.BackupInfo {
 	var early, regular []protocol.BackupInfo
-	for _, m := range others {
+	for _, m := range all {
 		switch {
-		case m.File == d.backupPath(created):
+		case m.File == spared:
 		case len(regular) > 0 && m.Time.Sub(regular[len(regular)-1].Time) < schedule.Every*9/10:
 			early = append(early, m)
 		default:
 			regular = append(regular, m)
 		}
 	}
-	others = append(early, regular...)
-	for _, old := range others[:max(0, len(others)+1-schedule.Keep)] {
+	return append(early, regular...)
+}
+
+func removeBackups(backups []protocol.BackupInfo) (err error) {
+	for _, old := range backups {
 		if removeErr := os.Remove(old.File); !errors.Is(removeErr, fs.ErrNotExist) {
 			err = cmp.Or(err, removeErr)
 		}

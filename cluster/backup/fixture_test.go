@@ -87,6 +87,14 @@ func (r *region) key(n byte, wrappedFor string) crypto.KeyID {
 	return id
 }
 
+// keyWithDescription is key for region r1, with a description that sets the size of its record.
+func (r *region) keyWithDescription(n byte, description string) {
+	id := r.key(n, "r1")
+	r.apply(&storepb.Command{Body: &storepb.Command_UpdateKeyDescription{
+		UpdateKeyDescription: &storepb.UpdateKeyDescription{KeyId: id[:], Description: description},
+	}})
+}
+
 func (r *region) disable(id crypto.KeyID) {
 	r.apply(&storepb.Command{Body: &storepb.Command_DisableKey{DisableKey: &storepb.DisableKey{KeyId: id[:]}}})
 }

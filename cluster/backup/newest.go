@@ -22,6 +22,11 @@ func (o Origin) compare(other Origin) int {
 	return cmp.Or(o.Began.Compare(other.Began), cmp.Compare(o.Index, other.Index), o.Time.Compare(other.Time))
 }
 
+// isBackupName reports whether a file's name is that of a complete backup.
+func isBackupName(name string) bool {
+	return !strings.HasPrefix(name, ".") && strings.HasSuffix(name, backupSuffix)
+}
+
 // NewestFirst returns the directory's backups, at least one, in the order of their headers, because a name depends on
 // a node's clock. It fails if they are of several regions, or if a file whose header is unreadable may be the newest.
 func (d Dir) NewestFirst() (all []File, err error) {
@@ -31,7 +36,7 @@ func (d Dir) NewestFirst() (all []File, err error) {
 	}
 	unreadable := map[string]error{}
 	for _, e := range entries {
-		if e.IsDir() || strings.HasPrefix(e.Name(), ".") || !strings.HasSuffix(e.Name(), backupSuffix) {
+		if e.IsDir() || !isBackupName(e.Name()) {
 			continue
 		}
 		path := d.path(e.Name())
@@ -60,6 +65,53 @@ func (d Dir) NewestFirst() (all []File, err error) {
 		return nil, fmt.Errorf("%s has no backup: *%s: %w", d, backupSuffix, fs.ErrNotExist)
 	}
 	return all, nil
+}
+
+// Search returns the backups of state's region and data epoch in the directory and all its subdirectories, including
+// linked ones. It passes the error of each file or directory that it cannot read to skipped.
+func (d Dir) Search(state Origin, skipped func(error)) (found []File) {
+	visited := map[string]bool{}
+	var search func(path string) error
+	search = func(path string) error {
+		info, err := os.Stat(path)
+		if err != nil {
+			return err
+		}
+		if info.Mode().IsRegular() && isBackupName(filepath.Base(path)) {
+			m, err := ReadManifest(path)
+			if err == nil && m.ClusterID == state.ClusterID && m.DataEpoch == state.DataEpoch {
+				found = append(found, File{Manifest: m, Path: path})
+			}
+			return WithFileName(path, err)
+		}
+		if !info.IsDir() || info.Name() == "lost+found" {
+			return nil
+		}
+		target, err := filepath.EvalSymlinks(path)
+		if err != nil || visited[target] {
+			return err
+		}
+		visited[target] = true
+		entries, err := os.ReadDir(path)
+		for _, e := range entries {
+			if err := search(filepath.Join(path, e.Name())); err != nil {
+				skipped(err)
+			}
+		}
+		return err
+	}
+	if err := search(string(d)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		skipped(err)
+	}
+	return found
+}
+
+// ListsAfter returns the file's lists that are later than state, without authenticating them. f may be nil.
+func (f *RevocationFile) ListsAfter(state Origin) []*RevocationList {
+	if f == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(f.lists), func(l *RevocationList) bool { return !state.Before(l.Origin) })
 }
 
 // FindRevocations reads the revocation files that exist among paths, and keeps the newest list of each data epoch of

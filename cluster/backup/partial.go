@@ -59,6 +59,13 @@ func (p *PartialFile) Write(b []byte) (int, error) {
 	return p.file.Write(b)
 }
 
+// reset empties the file for another attempt.
+func (p *PartialFile) reset() error {
+	p.unsynced = 0
+	_, err := p.file.Seek(0, io.SeekStart)
+	return cmp.Or(err, p.file.Truncate(0))
+}
+
 // ReadBack syncs the file, and returns a reader of its content as the device has it.
 func (p *PartialFile) ReadBack() (io.Reader, error) {
 	return io.NewSectionReader(p.file, 0, math.MaxInt64), disk.SyncAndDropCache(p.file.File)

@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 
 	"meridian/cluster/base/wait"
@@ -11,18 +12,33 @@ import (
 	"meridian/store"
 )
 
-// createBackup writes a backup to a partial file, verifies it by reading it back, and only then gives it its final
-// name. It then prunes old backups. If pruning fails or a secret did not unwrap, it keeps the backup but returns an
-// error.
+// createBackup takes a backup. If the directory lacks the space, it deletes old backups and tries once more.
 func (s *Scheduler) createBackup(ctx context.Context, schedule Schedule, region string) (err error) {
-	dir := Dir(schedule.To)
 	s.cfg.Logger.Info("starting a backup", "event", "backup_begins", "folder", schedule.To)
-	p, err := dir.createPartial(region, s.cfg.Node, backupSuffix)
+	p, err := Dir(schedule.To).createPartial(region, s.cfg.Node, backupSuffix)
 	if err != nil {
 		return err
 	}
 	defer func() { err = cmp.Or(err, p.Close()) }()
-	p.checkSpace = s.cfg.SpaceCheck(schedule.To)
+	checkSpace := s.cfg.SpaceCheck(schedule.To)
+	p.checkSpace = func() error { return checkSpace(0) }
+	err = s.writeBackup(ctx, schedule, p)
+	if !errors.As(err, new(*SpaceError)) {
+		return err
+	}
+	if err := p.reset(); err != nil {
+		return err
+	}
+	if err := s.makeRoom(ctx, schedule, checkSpace); err != nil {
+		return err
+	}
+	return s.writeBackup(ctx, schedule, p)
+}
+
+// writeBackup writes a backup to a partial file, verifies it by reading it back, and only then gives it its final name.
+// It then prunes old backups. If pruning fails or a secret did not unwrap, it keeps the backup but returns an error.
+func (s *Scheduler) writeBackup(ctx context.Context, schedule Schedule, p *PartialFile) error {
+	dir := Dir(schedule.To)
 	covers, err := store.FromView(s.cfg.State(), CoverageOf)
 	if err != nil {
 		return err
@@ -56,7 +72,7 @@ func (s *Scheduler) createBackup(ctx context.Context, schedule Schedule, region 
 	s.setNewest(info)
 	s.cfg.Logger.Info("backup created and verified",
 		"event", "backup_made", "file", info.File, "index", info.Index, "bytes", c.Bytes)
-	return cmp.Or(dir.prune(c.Origin, schedule), WithFileName(info.File, c.UnwrapError()))
+	return cmp.Or(dir.prune(c.Origin, schedule), s.recountKept(c.Origin, schedule), WithFileName(info.File, c.UnwrapError()))
 }
 
 // verifyBackup reads the partial file back and checks it. It is throttled, to leave the CPU and the disk to requests.

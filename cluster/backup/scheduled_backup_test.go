@@ -44,7 +44,7 @@ func TestScheduledBackupIsKeptOnlyIfItReadsBackIntact(t *testing.T) {
 				Node:       "a",
 				Logger:     slog.New(slog.DiscardHandler),
 				Now:        r.manifest().Time.UTC,
-				SpaceCheck: func(string) func() error { return func() error { return nil } },
+				SpaceCheck: unlimitedSpace,
 				State:      func() *store.Store { return r.state },
 				Open: func(ctx context.Context) (*Stream, error) {
 					content := io.MultiReader(bytes.NewReader(r.backup()), atEOF(changeFile))
@@ -84,7 +84,7 @@ func TestFailedStepOfAScheduledBackupDeletesNothing(t *testing.T) {
 		Node:       "a",
 		Logger:     slog.New(slog.DiscardHandler),
 		Now:        r.manifest().Time.UTC,
-		SpaceCheck: func(string) func() error { return step },
+		SpaceCheck: func(string) SpaceCheck { return func(uint64) error { return step() } },
 		State:      func() *store.Store { return r.state },
 		Open: func(ctx context.Context) (*Stream, error) {
 			if err := step(); err != nil {

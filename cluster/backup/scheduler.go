@@ -34,8 +34,8 @@ type Config struct {
 	Ring         keys.Ring
 	Logger       *slog.Logger
 	Now          func() time.Time
-	SpaceCheck   func(dir string) func() error // returns the check of the free space for one backup to dir
-	Reconfigured func() uint64                 // returns the index of the last change of the members or key holders
+	SpaceCheck   func(dir string) SpaceCheck // returns the check of the free space for one backup to dir
+	Reconfigured func() uint64               // returns the index of the last change of the members or key holders
 
 	State func() *store.Store
 	// StartIndex returns the last log index at the node's start. alone reports whether, ever since, the node has been
@@ -97,6 +97,7 @@ func (s *Scheduler) SetSchedule(schedule Schedule) {
 		s.schedule = schedule
 		s.status.Every = schedule.Every
 		s.status.Tried = time.Time{}
+		s.status.Kept = 0
 		s.errBackup = nil
 		s.errList = nil
 	})

@@ -88,7 +88,7 @@ func (r *region) newServingScheduler() *Scheduler {
 		Ring:         r.ring,
 		Logger:       slog.New(slog.DiscardHandler),
 		Now:          time.Now,
-		SpaceCheck:   func(string) func() error { return func() error { return nil } },
+		SpaceCheck:   unlimitedSpace,
 		Reconfigured: func() uint64 { return 0 },
 		State:        func() *store.Store { return r.state },
 		Origin:       func(context.Context) (Origin, error) { return r.manifest().Origin, nil },

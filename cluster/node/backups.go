@@ -342,30 +342,26 @@ func (b *Backups) peerStatuses(ctx context.Context) map[string]protocol.BackupSt
 // spaceCheck returns the check for a backup to dir that begins now. The check fails if dir has less than twice the free
 // space at which the node rejects writes, or less than the reserve. On the node's own disk, backups must also leave room
 // to receive a snapshot and build a state from it, without the node rejecting writes.
-func (b *Backups) spaceCheck(dir string) func() error {
+func (b *Backups) spaceCheck(dir string) backup.SpaceCheck {
 	limits := &b.node.cfg.Disk
 	freeAtStart, err := limits.Free(dir)
 	if err != nil {
-		return func() error { return err }
+		return func(uint64) error { return err }
 	}
 	needed := max(2*limits.MinFree, limits.ReserveToLeave(b.node.cfg.DataDir, freeAtStart))
 	if disk.OnSameVolume(dir, b.node.cfg.DataDir) {
 		size, err := b.node.store.Size()
 		if err != nil {
-			return func() error { return err }
+			return func(uint64) error { return err }
 		}
 		needed = max(needed, limits.MinFree+2*uint64(size))
 	}
-	return func() error {
+	return func(size uint64) error {
 		free, err := limits.Free(dir)
-		if err != nil || free >= needed {
+		if err != nil || free >= needed+size {
 			return err
 		}
-		return fmt.Errorf(
-			"%s has %d MiB free, and backups must leave %d MiB free (twice disk.min_free, or more for disk.reserve "+
-				"or the node's snapshots): free up space there, or delete old backups",
-			dir, free>>20, needed>>20,
-		)
+		return &backup.SpaceError{Dir: dir, Free: free, Needed: needed + size}
 	}
 }
 

@@ -18,6 +18,8 @@ type BackupStatus struct {
 	Unbacked int `json:"unbacked_versions,omitempty"`
 	// UnbackedInterval is the time after Newest at which those versions make a backup due.
 	UnbackedInterval time.Duration `json:"unbacked_interval_ns,omitempty"`
+	// Kept is the number of backups in the node's directory, if lack of space has made it fewer than configured.
+	Kept int `json:"kept,omitempty"`
 	// Conflict is true if the list in the node's backup directory belongs to a second region of the same name, or
 	// shows that the region was rolled back.
 	Conflict bool `json:"conflict,omitempty"`

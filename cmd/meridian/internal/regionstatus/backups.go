@@ -23,8 +23,8 @@ type Backups struct {
 // The monitoring alert uses the same threshold.
 const backupGracePeriod = 10 * time.Minute
 
-// addBackupStatus reports members whose backups fail and, if backups are scheduled, sets r.Backups and reports an
-// overdue backup.
+// addBackupStatus reports members whose backups fail or lack space. If backups are scheduled, it sets r.Backups and
+// reports an overdue backup.
 func (r *Status) addBackupStatus(members []*member, now time.Time) {
 	all := make(map[string]protocol.BackupStatus)
 	interval := time.Duration(0)
@@ -37,6 +37,10 @@ func (r *Status) addBackupStatus(members []*member, now time.Time) {
 		interval = max(interval, s.Every)
 		if s.Error != "" {
 			r.addProblem(runbookBackups, m.ID+" has a backup failure: "+s.Error)
+		}
+		if s.Kept > 0 {
+			r.addProblem(runbookBackups, fmt.Sprintf("%s keeps only %d backups, fewer than configured, because it has "+
+				"deleted old ones for lack of space: free up space in backups.to, or lower backups.keep", m.ID, s.Kept))
 		}
 	}
 	if interval == 0 {

@@ -115,14 +115,19 @@ func (b *Backup) Check(
 	return c, BackupError(b.Name, err)
 }
 
-// findList reads the revocation lists beside the backup and in dirs. A list that is unreadable is an error, because a
-// restore without it would revive keys.
-func (b *Backup) findList(state backup.Origin, dirs []string) (*backup.RevocationFile, error) {
+// listPaths returns the places for a revocation list beside the backup and in dirs.
+func (b *Backup) listPaths(state backup.Origin, dirs []string) []string {
 	paths := []string{strings.TrimSuffix(b.Name, filepath.Ext(b.Name)) + ".destroyed"}
 	for _, dir := range append(dirs, filepath.Dir(b.Name)) {
 		paths = append(paths, backup.Dir(dir).ListPath(state.Region))
 	}
-	list, err := backup.FindRevocations(state, paths...)
+	return paths
+}
+
+// findList reads the revocation lists beside the backup and in dirs. A list that is unreadable is an error, because a
+// restore without it would revive keys.
+func (b *Backup) findList(state backup.Origin, dirs []string) (*backup.RevocationFile, error) {
+	list, err := backup.FindRevocations(state, b.listPaths(state, dirs)...)
 	if err != nil {
 		return nil, fmt.Errorf("%w; name an intact revocation list with --destroyed, or pass --destroyed none", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"meridian/cluster/backup"
 	"meridian/cluster/membership/roster"
@@ -33,6 +34,7 @@ type restorer struct {
 	api                      apiCertFlags
 	dryRun                   bool
 	in                       io.Reader
+	flags                    *pflag.FlagSet
 }
 
 // NewRestoreCommand returns the `meridian backup restore` command.
@@ -46,8 +48,12 @@ access key, so that clients keep working. The region's former nodes are excluded
 and the command fails while any of them responds. Run it on one host only: it
 prints the command that joins two more hosts.
 
-BACKUP is a file, or a directory whose newest backup is taken. Keys, users and
-access keys that were revoked after the backup stay revoked if the list of
+BACKUP is a file, or a directory whose newest backup is taken. The nodes take turns
+at backups, so gather those of all hosts in that directory. The command stops if a
+subdirectory or backups.to has a newer backup, or if another host may have one. A
+file that you name is restored regardless.
+
+Keys, users and access keys that were revoked later stay revoked if the list of
 destroyed keys is beside the backup, in backups.to, or named by --destroyed.
 Policies always revert to those in the backup. No key is destroyed in the first
 seven days after a restore. If a node still has its data, "meridian recover" loses
@@ -60,7 +66,7 @@ leaves none, pass --recovery-key.
 
 ` + startHelp,
 		Example: "  meridian backup restore kms-backups --root-key root.key --address 10.0.2.11\n" +
-			"  meridian backup restore /var/lib/meridian/backups --replace hz-1",
+			"  meridian backup restore kms-backups --replace hz-1",
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			r.path = args[0]
@@ -70,6 +76,7 @@ leaves none, pass --recovery-key.
 						"--root-key FILE --address HOST")
 			}
 			r.in = c.InOrStdin()
+			r.flags = c.Flags()
 			return r.run(c, r.write, r.report)
 		},
 	}
@@ -174,6 +181,9 @@ func (r *restorer) restore(
 	l, err := r.configure(b, values)
 	if err != nil {
 		return err
+	}
+	if err := file.CheckNotStale(r.destroyed, append(r.backupDirs(b.Settings), l.Config.Backups.To)); err != nil {
+		return fmt.Errorf("%w. Nothing was changed. To restore %s anyway, run: %s", err, file.Name, r.commandFor(file.Name))
 	}
 	if err := r.compareRootSecret(&l.Config, b.Settings); err != nil {
 		return err

@@ -8,9 +8,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/pflag"
+
 	"meridian/cluster/backup"
 	"meridian/cluster/membership/join"
 	"meridian/cluster/protocol"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"
 )
@@ -28,6 +31,28 @@ func (r *restorer) backupDirs(saved join.Settings) (dirs []string) {
 		dirs = append(dirs, r.node.Backups.To)
 	}
 	return slices.DeleteFunc(dirs, func(dir string) bool { return dir == "" })
+}
+
+// commandFor returns the running command, with file as its backup.
+func (r *restorer) commandFor(file string) string {
+	words := []string{"meridian backup restore", cliout.ShellQuote(file)}
+	r.flags.Visit(func(f *pflag.Flag) {
+		values := []string{f.Value.String()}
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			values = list.GetSlice()
+		}
+		for _, value := range values {
+			switch f.NoOptDefVal {
+			case "":
+				words = append(words, "--"+f.Name, cliout.ShellQuote(value))
+			case value:
+				words = append(words, "--"+f.Name)
+			default:
+				words = append(words, "--"+f.Name+"="+cliout.ShellQuote(value))
+			}
+		}
+	})
+	return strings.Join(words, " ")
 }
 
 // keepsRootAccessKey reports whether root's access key comes from the replaced node, because the backup's may have

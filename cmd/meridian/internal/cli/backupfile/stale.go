@@ -1,0 +1,69 @@
+package backupfile
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"meridian/cluster/backup"
+)
+
+// CheckNotStale fails if the backup was chosen from a directory, and a newer one is in a subdirectory or in dirs, or
+// may be on another host. A file that the user has named always passes. destroyed is the value of --destroyed.
+func (b *Backup) CheckNotStale(destroyed string, dirs []string) error {
+	if b.inDir == nil {
+		return nil
+	}
+	chosen := b.inDir[0]
+	dir := filepath.Dir(chosen.Path)
+	skipped := func(err error) { b.printer.WarnAlways("the search for a newer backup has skipped a file: %v", err) }
+	gathered := backup.Dir(dir).Search(chosen.Origin, skipped)
+	all := slices.Clone(gathered)
+	for _, other := range slices.Compact(slices.Sorted(slices.Values(dirs))) {
+		all = append(all, backup.Dir(other).Search(chosen.Origin, skipped)...)
+	}
+	newest := chosen
+	for _, f := range all {
+		if newest.Before(f.Origin) {
+			newest = f
+		}
+	}
+	if newest != chosen {
+		return fmt.Errorf("%s is newer than %s: name that file, or copy it into %s", newest.Path, chosen.Path, dir)
+	}
+
+	// --destroyed selects the revocations to apply. The other lists still show how far the region got.
+	lists := b.listPaths(chosen.Origin, dirs)
+	if destroyed != "" && destroyed != "none" {
+		lists = append(lists, destroyed)
+	}
+	others := hostsAhead(chosen.Manifest, lists)
+	if len(others) == 0 || slices.ContainsFunc(gathered, func(f backup.File) bool { return others[f.Node] != "" }) {
+		return nil
+	}
+	return fmt.Errorf("%s has only the backups of node %s, and the revocation list shows later writes, so a newer "+
+		"backup may be on %s: copy their backups into that directory",
+		dir, chosen.Node, strings.Join(slices.Sorted(maps.Values(others)), " or "))
+}
+
+// hostsAhead describes the region's other members by their ids, if one of the revocation files at paths is later than
+// the backup. The members of that list count too, because they may have joined after the backup.
+func hostsAhead(m *backup.Manifest, paths []string) map[string]string {
+	hosts := map[string]string{}
+	for _, path := range slices.Compact(slices.Sorted(slices.Values(paths))) {
+		file, _ := backup.FindRevocations(m.Origin, path) // Check has failed, unless --destroyed overrides this file
+		for _, list := range file.ListsAfter(m.Origin) {
+			members := m.Members
+			if len(list.Members) > 1 { // a sole member with another id comes from an earlier restore
+				members = slices.Concat(members, list.Members)
+			}
+			for _, peer := range members {
+				hosts[peer.ID] = fmt.Sprintf("%s (%s)", peer.ID, peer.Address)
+			}
+		}
+	}
+	delete(hosts, m.Node)
+	return hosts
+}
