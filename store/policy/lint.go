@@ -20,15 +20,20 @@ type Finding struct {
 	Problem    string `json:"problem"`
 	Correction string `json:"correction"`
 
-	Weakens bool `json:"-"` // the statement is a Deny that denies less than it says
-	IsVoid  bool `json:"-"` // it also has no part that works as meant
+	Weakens bool `json:"-"` // a Deny, or an exception in an Allow, withholds less than it says
+	IsVoid  bool `json:"-"` // the statement is a Deny that has no part that works as meant
+	// IsVoidException is set for an entry in an Allow's NotAction or NotResource that certainly excludes nothing.
+	IsVoidException bool `json:"-"`
 }
 
 func (f Finding) String() string {
 	return fmt.Sprintf("statement %d: %s %q %s: %s", f.Statement, f.Element, f.Value, f.Problem, f.Correction)
 }
 
-const neverMatches = "never matches"
+const (
+	neverMatches    = "never matches"
+	excludesNothing = "excludes no cryptographic action"
+)
 
 // Lint checks a policy for users. It does not report actions and resources of other services.
 func (c *Catalog) Lint(p *Policy) []Finding {
@@ -74,6 +79,8 @@ func (l *linter) lint(p *Policy) []Finding {
 		}
 		if l.statement.Deny {
 			l.checkDeny(first)
+		} else {
+			l.checkExceptions(first)
 		}
 	}
 	return l.findings
@@ -82,29 +89,64 @@ func (l *linter) lint(p *Policy) []Finding {
 // report adds a finding, and returns it for further changes.
 func (l *linter) report(element, value, problem, correction string) *Finding {
 	weakens := l.statement.Deny && (element == "Action" || element == "Resource")
-	l.findings = append(l.findings, Finding{l.number, element, value, problem, correction, weakens, false})
+	l.findings = append(l.findings, Finding{
+		Statement: l.number, Element: element, Value: value, Problem: problem, Correction: correction, Weakens: weakens,
+	})
 	return &l.findings[len(l.findings)-1]
 }
 
 var cryptographicAction = regexp.MustCompile(`crypt|DataKey|Sign|Verify|Mac$`)
 
-// checkDeny reports a Deny that names only aliases for cryptographic actions, and marks the statement's findings, which
+func (t target) isCryptographic() bool {
+	return t.isOnKey() && cryptographicAction.MatchString(t.Action)
+}
+
+// checkAliases reports the aliases among the statement's resources if it has cryptographic actions, because those are
+// authorized on the key. It returns whether there were any. An alias beside a pattern for all keys does no harm.
+func (l *linter) checkAliases(problem, advice string) bool {
+	s := l.statement
+	targets := filterTargets(l.targets, func(t target) bool { return s.actions.match(t.Action) })
+	operations := filterTargets(targets, target.isCryptographic)
+	if len(operations) == 0 || slices.ContainsFunc(s.resources.entries, operations[0].template.isCoveredBy) {
+		return false
+	}
+	// An Allow may except the list of aliases, whose ARN ends with ":alias".
+	onAliases := filterTargets(targets, func(t target) bool {
+		return strings.Contains(t.Resource, ":alias/") || s.Deny && strings.HasSuffix(t.Resource, ":alias")
+	})
+	before := len(l.findings)
+	for _, entry := range s.resources.entries {
+		if text := entry.String(); anyIntersects(onAliases, text) && !anyIntersects(operations, text) {
+			l.report(s.resources.element("Resource"), text, problem, l.resourceCorrection(text, operations)+advice)
+		}
+	}
+	return len(l.findings) > before
+}
+
+// checkExceptions reports the aliases in an Allow's NotResource, and marks the statement's findings, which begin at the
+// index first, that make it allow more than it says.
+func (l *linter) checkExceptions(first int) {
+	if l.statement.resources.not {
+		l.checkAliases(excludesNothing, ". To protect only the alias, add a Deny of kms:*Alias")
+	}
+	for i := first; i < len(l.findings); i++ {
+		if f := &l.findings[i]; f.Element == "NotAction" || f.Element == "NotResource" {
+			f.IsVoidException = f.Problem == neverMatches || f.Problem == excludesNothing
+			f.Weakens = f.IsVoidException || f.Element == "NotResource" // an unknown id may be that of a partner's key
+		}
+	}
+}
+
+// checkDeny reports the aliases that a Deny names for cryptographic actions, and marks the statement's findings, which
 // begin at the index first, if no part of it works.
 func (l *linter) checkDeny(first int) {
 	working := *l.statement
 	working.actions = working.actions.without("Action", l.findings[first:])
 	working.resources = working.resources.without("Resource", l.findings[first:])
 	reachable := working.reachableTargets(l.targets)
-	isOperation := func(t target) bool {
-		return t.isOnKey() && cryptographicAction.MatchString(t.Action) && l.statement.actions.match(t.Action)
-	}
-	operations := filterTargets(l.targets, isOperation)
-	onAliases := filterTargets(reachable, func(t target) bool { return strings.Contains(t.Resource, ":alias") })
-	if len(operations) > 0 && len(onAliases) > 0 && !slices.ContainsFunc(reachable, isOperation) && !working.resources.not {
-		alias := working.resources.entries[0].String()
-		l.report("Resource", alias, "denies no cryptographic action",
-			l.resourceCorrection(alias, operations)+". To protect only the alias, write the Action kms:*Alias")
-		l.isVoid = true
+	if !working.resources.not &&
+		l.checkAliases("denies no cryptographic action", ". To protect only the alias, write the Action kms:*Alias") {
+		l.isVoid = l.isVoid || !slices.ContainsFunc(reachable, target.isCryptographic)
 	}
 	for i := first; i < len(l.findings) && (l.isVoid || len(reachable) == 0); i++ {
 		l.findings[i].Weakens = true
@@ -227,6 +269,7 @@ func (l *linter) checkActionsOnResources(reachable []target) {
 	forOtherService := slices.ContainsFunc(s.resources.entries, func(p pattern) bool {
 		return s.isOtherServicesResource(p.String())
 	})
+	createsAliases := !s.Deny && slices.ContainsFunc(reachable, func(t target) bool { return t.Action == "kms:CreateAlias" })
 	for _, entry := range s.actions.entries {
 		matchesEntry := func(t target) bool { return entry.match(t.Action) }
 		all := filterTargets(l.targets, matchesEntry)
@@ -235,6 +278,8 @@ func (l *linter) checkActionsOnResources(reachable []target) {
 		case len(all) == 0:
 		case len(reached) > 0:
 			l.checkConditionKeys(entry, reached)
+		case createsAliases && entry.match("kms:DescribeKey"):
+			// The lookup of an alias that does not exist yet is authorized on the alias.
 		case entry.middle == "" || !forOtherService:
 			l.report("Action", entry.String(), neverMatches+" with these resources",
 				"it is authorized on "+listForms(all))

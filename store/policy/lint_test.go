@@ -62,6 +62,38 @@ func TestLinterIgnoresOnlyWellFormedARNsOfOtherServices(t *testing.T) {
 	}
 }
 
+// An exception in an Allow is void if it excludes less than it appears to, and not if it excludes more.
+func TestLinterFindsVoidExceptions(t *testing.T) {
+	const key = "acs:kms:REGION:ACCOUNT:key/KEYID"
+	catalog := Catalog{Permissions: []Permission{
+		{Action: ActionDecrypt, Resource: key},
+		{Action: "kms:DeleteAlias", Resource: key},
+		{Action: "kms:DeleteAlias", Resource: "acs:kms:REGION:ACCOUNT:alias/NAME"},
+		{Action: "kms:ListAliases", Resource: "acs:kms:REGION:ACCOUNT:alias"},
+	}}
+	for fields, want := range map[string]bool{
+		`'NotAction':'kms:Decrpyt','Resource':'*'`:                                   true,
+		`'Action':'kms:Decrypt','NotResource':'acs:kms:*:*:alias/a'`:                 true,
+		`'Action':'kms:*','NotResource':'acs:kms:*:*:alias/a'`:                       true,
+		`'Action':'kms:*','NotResource':['acs:kms:*:*:key/0*','*:alias/a']`:          true,
+		`'Action':'kms:*','NotResource':'acs:kms:*:*:key/cards'`:                     true,
+		`'NotAction':['kms:Decrypt','oss:*'],'Resource':'*'`:                         false,
+		`'NotAction':'*','Resource':'*'`:                                             false,
+		`'Action':'kms:Decrpyt','NotResource':'acs:kms:*:*:key/0*'`:                  false,
+		`'Action':'kms:*Alias','NotResource':'acs:kms:*:*:alias/a'`:                  false,
+		`'Action':'kms:*','NotResource':'acs:kms:*:*:alias'`:                         false,
+		`'Action':'kms:*','NotResource':['acs:kms:*:*:key/*','acs:kms:*:*:alias/a']`: false,
+	} {
+		p, err := Parse("p", document(`'Effect':'Allow',`+fields))
+		if err != nil {
+			t.Fatalf("%s: %v", fields, err)
+		}
+		if got := slices.ContainsFunc(catalog.Lint(p), func(f Finding) bool { return f.IsVoidException }); got != want {
+			t.Errorf("%s: has a void exception: %t, want %t", fields, got, want)
+		}
+	}
+}
+
 // The findings of a Deny say whether it works as written, in part, or not at all.
 func TestLinterRatesHowMuchOfADenyWorks(t *testing.T) {
 	const (
@@ -89,6 +121,7 @@ func TestLinterRatesHowMuchOfADenyWorks(t *testing.T) {
 		{`'Action':['kms:Decrypt','kms:Decrpyt'],'Resource':'*'`, "part"},
 		{`'Action':'kms:Decrypt','Resource':['acs:kms:*:*:alias/a','acs:kms:*:*:key/*']`, "part"},
 		{everyKey + when("StringEquals", "kms:tag/a", `['$x','y']`), "part"},
+		{`'Action':'kms:*','Resource':['acs:kms:*:*:key/0*','acs:kms:*:*:alias/a']`, "part"},
 		{`'Action':'kms:Decrpyt','Resource':'*'`, "none"},
 		{`'NotAction':'*','Resource':'*'`, "none"},
 		{`'Action':'kms:Decrypt','Resource':'` + absent + `'`, "none"},

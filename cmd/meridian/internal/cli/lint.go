@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -67,16 +68,23 @@ func (f *LintFlags) CheckNew(ctx context.Context, s *Session, d kms.PolicyDocume
 	return d.Text, f.Check(ctx, s, d)
 }
 
+// NewFaultsHelp describes [LintFlags.CheckToStore] in the help of a command.
+const NewFaultsHelp = `A new NotAction or NotResource in an Allow is refused if it excludes nothing.
+A new Deny that cannot work is refused too, unless the change takes access away
+or its effect is unknown. Then the policy is stored, as it is if the Deny works
+in part. All these cases exit with code 6.`
+
 // CheckedPolicy is a document that may be stored.
 type CheckedPolicy struct {
 	Text string
-	// Fault is set if a new Deny works only in part. The command stores the policy, so that this part takes effect at
-	// once, and then fails with Fault.
+	// Fault is set if the policy has a new fault that must not delay the parts that work. The command stores the
+	// policy, and then fails with Fault.
 	Fault error
 }
 
-// CheckToStore is like CheckNew, and also refuses a new Deny of which no part works. A fault that the stored version
-// already has is only a warning, so that it cannot block an urgent edit.
+// CheckToStore is like CheckNew, and also refuses a new exception in an Allow that excludes nothing. It refuses a new
+// Deny of which no part works, unless the change may revoke access. A fault that the stored version already has is only
+// a warning, so that it cannot block an urgent edit.
 func (f *LintFlags) CheckToStore(
 	ctx context.Context, s *Session, d kms.PolicyDocument, isLocal bool,
 ) (checked CheckedPolicy, err error) {
@@ -95,22 +103,40 @@ func (f *LintFlags) CheckToStore(
 	if err != nil && !isUnknown && clierr.ExitCode(err) != clierr.ExitNotFound {
 		return checked, err
 	}
+	exists := err == nil && (d.Name != "" || d.KeyID != "")
+	mayRevoke := sync.OnceValue(func() bool { return exists && s.mayRevoke(ctx, d) })
+	refuse := func(format string, statement int) error {
+		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(format+", so nothing was changed. Correct it as shown "+
+			"above, and run the command again", statement))
+	}
 	for _, fault := range faults {
 		i := slices.IndexFunc(known, func(old PolicyFinding) bool {
-			return old.Weakens && old.Element == fault.Element && old.Value == fault.Value
+			return old.Weakens && old.IsVoidException == fault.IsVoidException &&
+				old.Element == fault.Element && old.Value == fault.Value
 		})
 		switch {
 		case i >= 0:
 			known = slices.Delete(known, i, i+1)
-		case fault.IsVoid && !isUnknown:
-			return checked, clierr.Fail(clierr.ExitVerification, fmt.Errorf("the Deny in statement %d would not work, so "+
-				"nothing was changed. Correct it as shown above, and run the command again", fault.Statement))
+		case fault.IsVoidException && !isUnknown:
+			return checked, refuse("the exception in statement %d would not work", fault.Statement)
+		case fault.IsVoid && !isUnknown && !mayRevoke():
+			return checked, refuse("the Deny in statement %d would not work", fault.Statement)
 		default:
-			checked.Fault = clierr.Fail(clierr.ExitVerification, fmt.Errorf("the policy is accepted, but the Deny in "+
-				"statement %d denies less than it says. Correct it as shown above, and put the policy again", fault.Statement))
+			checked.Fault = clierr.Fail(clierr.ExitVerification, fmt.Errorf("the policy is accepted, but statement %d "+
+				"withholds less than it says. Correct each fault shown above, and put the policy again", fault.Statement))
 		}
 	}
 	return checked, nil
+}
+
+// mayRevoke reports whether replacing a stored document with d takes a permission from a user, or has unknown effects.
+func (s *Session) mayRevoke(ctx context.Context, d kms.PolicyDocument) bool {
+	change := kms.PolicyChange{Change: "PolicyVersion", PolicyName: d.Name, PolicyDocument: d.Text}
+	if d.Name == "" {
+		change = kms.PolicyChange{Change: "KeyPolicy", KeyID: d.KeyID, Policy: d.Text}
+	}
+	check, err := s.Probe().CheckPolicy(ctx, change)
+	return err != nil || check.Unknown != "" || check.MayReduceAccess()
 }
 
 // lintStored returns the findings in the document that d would replace.

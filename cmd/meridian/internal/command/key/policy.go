@@ -94,8 +94,9 @@ func newKeyPolicyPutCommand(v *cli.APICommand) *cobra.Command {
 		Long: `Replaces the policy of a key with a JSON document of up to 32768 bytes from a
 file or stdin. The region validates and enforces the policy. Grants apply only
 to users that exist now: a user created later gets no permissions until you put
-the policy again. A new Deny that cannot work is refused. If it works in part,
-the policy is stored. Both cases exit with code 6.
+the policy again.
+
+` + cli.NewFaultsHelp + `
 
 In a terminal, the command first shows who uses the key and which permissions
 each user gains or loses, and asks for confirmation.`,

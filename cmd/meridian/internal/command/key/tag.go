@@ -52,7 +52,10 @@ func newKeyTagCommand(v *cli.APICommand) *cobra.Command {
 		Short: "List, set and remove the tags of a key",
 		Long: `Lists, sets or removes the tags of a key. With only KEY, it lists the tags.
 NAME=VALUE sets a tag, replacing any existing value, and --remove NAME removes
-a tag. This command adds tags until a key has 20; the AWS API allows 50.`,
+a tag. This command adds tags until a key has 20; the AWS API allows 50.
+
+A replica's tags are its own. --remove prints the command for each replica
+outside the region's pair.`,
 		Example: `  meridian key tag alias/payments
   meridian key tag alias/payments team=checkout stage=prod
   meridian key tag alias/payments --remove stage`,
@@ -137,6 +140,7 @@ func dryRunTags(ctx context.Context, s *cli.Session, id string, set []kms.Tag, r
 	if err := checkTagLimit(id, current, set, remove); err != nil {
 		return clierr.Fail(clierr.ExitFailed, err)
 	}
+	warnReplicasKeepTags(ctx, s, id, remove)
 	return printDryRunOutcome(s, "tagged", id)
 }
 
@@ -161,12 +165,45 @@ func checkTagLimit(id string, current, set []kms.Tag, remove []string) error {
 	return nil
 }
 
+// warnReplicasKeepTags prints the command that removes the tags in each of the key's regions that a removal here does
+// not reach, because a tag may grant access there.
+func warnReplicasKeepTags(ctx context.Context, s *cli.Session, id string, remove []string) {
+	if len(remove) == 0 {
+		return
+	}
+	k, err := describeIfVisible(ctx, s, id)
+	reached := []string{k.Region}
+	if k.IsShared() && k.Pairing.IsPaired() {
+		var names kms.RegionNames
+		names, err = s.Probe().RegionNames(ctx)
+		reached = append(reached, names.Partner.RegionID)
+	}
+	if err != nil {
+		s.WarnAlways("could not check whether the key has replicas, which keep their tags: %v", err)
+	}
+	if err != nil || !k.IsShared() {
+		return
+	}
+	command := "meridian key tag " + k.ID
+	for _, name := range remove {
+		command += " --remove " + cliout.ShellQuote(name)
+	}
+	for _, region := range k.MultiRegion.Regions {
+		if !slices.Contains(reached, region) {
+			s.WarnAlways("the key keeps its own tags in %s. To remove them there: %s --region %[1]s", region, command)
+		}
+	}
+}
+
 // changeTags removes and sets tags in up to two calls, and prints the result. It removes first, so that the new tags
 // fit within the limit. A failure to set tags does not undo the removal.
 func changeTags(ctx context.Context, s *cli.Session, id string, set []kms.Tag, remove []string) (err error) {
 	result := changeResult{Done: "tagged", Key: id}
 	if len(remove) > 0 {
 		result.ResponseInfo, err = s.UntagResource(ctx, id, remove)
+	}
+	if err == nil {
+		warnReplicasKeepTags(ctx, s, id, remove)
 	}
 	if err == nil && len(set) > 0 {
 		result.ResponseInfo, err = s.TagResource(ctx, id, set)

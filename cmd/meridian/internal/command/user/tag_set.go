@@ -107,7 +107,7 @@ func (a *accessChange) reaches(
 ) bool {
 	covers := func(arn string) bool {
 		return !statement.Deny && slices.ContainsFunc(actions, func(action string) bool {
-			return statement.Covers(&policy.Request{Action: action, Resource: arn})
+			return statement.Covers(a.request(action, arn))
 		})
 	}
 	selectors := slices.DeleteFunc(slices.Clone(statement.Conditions), func(c policy.Condition) bool {

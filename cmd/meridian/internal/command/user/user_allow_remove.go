@@ -26,13 +26,10 @@ func (a *accessChange) takeBack(ctx context.Context, s *cli.Session, current use
 	if s.Explain {
 		return a.store(ctx, s, current.added, "")
 	}
-	a.missed = nil
-	if err := a.checkOtherPolicies(ctx, s, current); err != nil {
-		return err
-	}
 	held := current.active()
 	removed := a.selectRemoved(held)
-	a.missed = cmp.Or(a.missed, a.checkRemaining(ctx, s, held.without(removed)))
+	a.removed = removed
+	a.missed = a.checkRemaining(ctx, s, held.without(removed))
 	for _, k := range a.keys {
 		if len(removed.onKey(k.ID)) == 0 {
 			s.WarnAlways("there is nothing to take back on %s. User %s has %s",
@@ -105,7 +102,7 @@ func (a *accessChange) checkRemaining(ctx context.Context, s *cli.Session, kept 
 		if err != nil {
 			return err
 		}
-		if a.isAllowedBy(ctx, s, compiled.Statements[0]) {
+		if slices.ContainsFunc(a.keys, func(k kms.Key) bool { return a.allows(ctx, s, compiled, operations, k) }) {
 			remaining, _ := parsePermissions(text) // it has just been generated
 			return fmt.Errorf("access remains, because user %s still has %s. To end it, --remove that too, with its own "+
 				"--key or --tag and --context, or change the key's tags with meridian key tag", a.user.Name, remaining)
@@ -206,54 +203,5 @@ func needsLookup(k kms.Key, lookup string, before, after []string) bool {
 		own := difference(required, sharedLookups)
 		isGranted := len(difference(required, before)) == 0
 		return slices.Contains(all, lookup) && isGranted && len(own) > 0 && len(difference(own, after)) == 0
-	})
-}
-
-// checkOtherPolicies looks for attached policies that keep allowing the operations. It fails for a generated policy
-// that was edited, sets a.missed for one that grants by a tag, and warns of any other.
-func (a *accessChange) checkOtherPolicies(ctx context.Context, s *cli.Session, current userPolicies) error {
-	generated := map[string]generatedPolicy{current.own.name: current.own, current.added.name: current.added}
-	for _, ref := range current.attached {
-		g, isGenerated := generated[ref.Name]
-		if isGenerated && !g.isEdited {
-			continue
-		}
-		p, err := fetchPolicy(ctx, s.Probe(), ref, a.adopter)
-		allows := func(statement policy.Statement) bool { return a.isAllowedBy(ctx, s, statement) }
-		allowsByTag := func(statement policy.Statement) bool { return needsTag(statement) && allows(statement) }
-		switch {
-		case cli.IsPermissionDenied(err):
-			s.WarnAlways("policy %s was not checked, because you may not read it", ref.Name)
-		case err != nil:
-			return err
-		case !slices.ContainsFunc(p.Statements, allows):
-		case isGenerated:
-			return g.checkWritable()
-		case slices.ContainsFunc(p.Statements, allowsByTag):
-			a.missed = fmt.Errorf("access remains, because policy %s grants it to user %s by a tag. To end it, edit or "+
-				"detach that policy, or change the key's tags with meridian key tag", ref.Name, a.user.Name)
-		default:
-			s.WarnAlways("policy %s can still give user %s access to the key", ref.Name, a.user.Name)
-		}
-	}
-	return nil
-}
-
-// isAllowedBy reports whether a statement allows one of the operations to remove, in a request that has --context.
-func (a *accessChange) isAllowedBy(ctx context.Context, s *cli.Session, statement policy.Statement) bool {
-	named := contextCondition(a.grant.context)["StringEquals"]
-	needsOtherContext := slices.ContainsFunc(statement.Conditions, func(c policy.Condition) bool {
-		value, isNamed := named[c.Key]
-		return isNamed && c.Operator == "StringEquals" && !slices.Contains(c.Values, value)
-	})
-	return !statement.Deny && !needsOtherContext && slices.ContainsFunc(a.keys, func(k kms.Key) bool {
-		return a.reaches(ctx, s, statement, a.operations(), k)
-	})
-}
-
-// needsTag reports whether a statement applies only to keys with some tag.
-func needsTag(s policy.Statement) bool {
-	return slices.ContainsFunc(s.Conditions, func(c policy.Condition) bool {
-		return selectsKeys(s, c) && !c.Holds(&policy.Request{})
 	})
 }
