@@ -21,6 +21,8 @@ import (
 )
 
 const (
+	// MinHeaderBytes is the length of the shortest header. A shorter value has no ciphertext in any encoding.
+	MinHeaderBytes = crypto.MaxHeaderBytes - crypto.MaxRegionBytes + 1
 	// maxEncodings is the number of nested encodings that a Scanner removes. An armored age file has two, and the row
 	// or column that stores it may add a third.
 	maxEncodings = 3

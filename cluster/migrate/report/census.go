@@ -19,7 +19,8 @@ import (
 
 // Count is the number of blobs whose header names one version of a key.
 type Count struct {
-	Region  string `json:"region"` // the region that made the blobs; for a replicated key, several with commas
+	Column  string `json:"column,omitempty"` // the column that has the blobs, in a census of a whole database
+	Region  string `json:"region"`           // the region that made the blobs; for a replicated key, several with commas
 	Key     string `json:"key"`
 	Version string `json:"version"`
 	Blobs   int64  `json:"blobs"`
@@ -28,8 +29,14 @@ type Count struct {
 	// UndoFiles names those of them that are the undo files of migrations.
 	UndoFiles []string `json:"undo_files,omitempty"`
 
-	regions map[string]bool
-	lastRow int64 // the value of Census.Rows at the last blob
+	regions map[string]int64 // the blobs of each region
+	lastRow int64            // the value of Census.Rows at the last blob
+}
+
+// RegionCount is the number of blobs that one region made.
+type RegionCount struct {
+	Region string `json:"region"`
+	Blobs  int64  `json:"blobs"`
 }
 
 // Census counts blobs by the key version in their headers, also inside other formats. It calls no region and decrypts
@@ -37,7 +44,9 @@ type Count struct {
 type Census struct {
 	Rows    int64   `json:"rows"`
 	Unknown int64   `json:"not_blobs"` // rows that may need any key, because their value shows no blob or is unreadable
-	Counts  []Count `json:"counts"`    // sorted by region, key and version
+	Counts  []Count `json:"counts"`    // sorted by column, region, key and version
+	// Regions has the totals, sorted by region.
+	Regions []RegionCount `json:"regions,omitempty"`
 	// Unreadable is the part of Unknown that could not be parsed. FirstError says why the first such row is unreadable.
 	Unreadable int64  `json:"unreadable,omitempty"`
 	FirstError string `json:"fault,omitempty"`
@@ -55,17 +64,20 @@ type Census struct {
 	// Prefix precedes the names of the rows that Add counts next.
 	Prefix string `json:"-"`
 
-	row    *rowfile.Row // the row that is being counted
-	blobs  int64
-	counts map[keyVersion]*Count
-	stream bufio.Reader
-	values *embedded.Scanner
+	row     *rowfile.Row  // the row that is being counted
+	column  string        // the column of the value that AddValue is counting
+	rowName func() string // names the row of that value; nil in Add
+	blobs   int64
+	counts  map[keyVersion]*Count
+	stream  bufio.Reader
+	values  *embedded.Scanner
 	// lines searches the lines without a value. It is never reset, because a malformed row can span several lines.
 	lines *embedded.Scanner
 }
 
-// keyVersion identifies a version of a key in all regions that hold it.
+// keyVersion identifies a version of a key in all regions that hold it. Each column has its own counts.
 type keyVersion struct {
+	column  string
 	key     crypto.KeyID
 	version crypto.VersionID
 }
@@ -73,11 +85,7 @@ type keyVersion struct {
 // Add counts the rows of a file, except those marked Skip, and updates Counts. If every row lacks the ciphertext field,
 // they all count as unreadable. After an error the census is incomplete.
 func (c *Census) Add(ctx context.Context, rows rowfile.Format) error {
-	if c.counts == nil {
-		c.counts = map[keyVersion]*Count{}
-		c.values = embedded.NewScanner(c.countBlob)
-		c.lines = embedded.NewScanner(c.countBlob)
-	}
+	c.begin("", nil)
 	if format, ok := rows.(rowfile.HeaderFormat); ok { // sorting a file can put rows above its header
 		c.row = &rowfile.Row{ID: "above the header"}
 		c.lines.Scan(format.Header())
@@ -113,8 +121,19 @@ func (c *Census) Add(ctx context.Context, rows rowfile.Format) error {
 		c.Unreadable += absent
 		c.FirstError = cmp.Or(c.FirstError, "every row of a file: "+reason+"; name the field with --col-ciphertext")
 	}
-	c.sortCounts()
+	c.Finish()
 	return nil
+}
+
+// begin prepares the census for the rows of a file, or for one value of a column.
+func (c *Census) begin(column string, rowName func() string) {
+	c.column = column
+	c.rowName = rowName
+	if c.counts == nil {
+		c.counts = map[keyVersion]*Count{}
+		c.values = embedded.NewScanner(c.countBlob)
+		c.lines = embedded.NewScanner(c.countBlob)
+	}
 }
 
 // countRow counts a row and the blobs in its value.
@@ -244,19 +263,22 @@ func (c *Census) countUnreadable(row *rowfile.Row, cause *rowfile.RowError) {
 
 // countOncePerRow counts a blob unless the current row is already known to need its version.
 func (c *Census) countOncePerRow(h crypto.Header) {
-	if n := c.counts[keyVersion{h.KeyID, h.VersionID}]; n == nil || n.lastRow != c.Rows {
+	if n := c.counts[keyVersion{c.column, h.KeyID, h.VersionID}]; n == nil || n.lastRow != c.Rows {
 		c.countBlob(h)
 	}
 }
 
 func (c *Census) countBlob(h crypto.Header) {
-	id := keyVersion{h.KeyID, h.VersionID}
+	id := keyVersion{c.column, h.KeyID, h.VersionID}
 	n := c.counts[id]
 	if n == nil {
-		n = &Count{Key: id.key.String(), Version: id.version.String(), regions: map[string]bool{}, lastRow: -1}
+		n = &Count{
+			Column: id.column, Key: id.key.String(), Version: id.version.String(),
+			regions: map[string]int64{}, lastRow: -1,
+		}
 		c.counts[id] = n
 	}
-	n.regions[h.Region] = true
+	n.regions[h.Region]++
 	n.Blobs++
 	c.blobs++
 	if n.lastRow == c.Rows {
@@ -274,14 +296,25 @@ func (c *Census) countBlob(h crypto.Header) {
 	}
 }
 
-// sortCounts rebuilds Counts from the map of counters.
-func (c *Census) sortCounts() {
+// Finish fills Counts and Regions. Call it after the last [Census.AddValue].
+func (c *Census) Finish() {
 	c.Counts = make([]Count, 0, len(c.counts))
+	totals := map[string]int64{}
 	for _, n := range c.counts {
 		n.Region = strings.Join(slices.Sorted(maps.Keys(n.regions)), ",")
 		c.Counts = append(c.Counts, *n)
+		for region, blobs := range n.regions {
+			totals[region] += blobs
+		}
 	}
 	slices.SortFunc(c.Counts, func(a, b Count) int {
-		return cmp.Or(cmp.Compare(a.Region, b.Region), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Version, b.Version))
+		return cmp.Or(
+			cmp.Compare(a.Column, b.Column), cmp.Compare(a.Region, b.Region), cmp.Compare(a.Key, b.Key),
+			cmp.Compare(a.Version, b.Version),
+		)
 	})
+	c.Regions = nil
+	for _, region := range slices.Sorted(maps.Keys(totals)) {
+		c.Regions = append(c.Regions, RegionCount{Region: region, Blobs: totals[region]})
+	}
 }

@@ -42,6 +42,9 @@ type UnknownRows struct {
 
 // name returns the name of the row that is being counted.
 func (c *Census) name() string {
+	if c.rowName != nil {
+		return c.column + ": " + c.rowName()
+	}
 	if c.row.ID == "" {
 		return fmt.Sprint(c.Prefix, "row ", c.row.Number)
 	}

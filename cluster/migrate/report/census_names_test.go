@@ -64,7 +64,7 @@ func TestCensusNamesArchivesApartFromText(t *testing.T) {
 		"z/more":   {Data: slices.Concat(gzipped([]byte("first")), text)},
 		"rows.pz":  {Data: zst.EncodeAll(text, []byte("\x50\x2a\x4d\x18\x00\x00\x00\x00"))},
 		"z/twice":  {Data: gzipped(gzipped([]byte("hidden")))},
-		"z/zip.gz": {Data: gzipped([]byte("PK\x03\x04"))},
+		"z/zip.gz": {Data: gzipped([]byte("PK\x03\x04\x14\x00"))},
 	}
 	for i := range 30 {
 		files[fmt.Sprintf("app/%d.yaml", i)] = &fstest.MapFile{Data: bytes.Repeat([]byte("a: b!\n"), i*500)}
