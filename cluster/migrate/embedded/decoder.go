@@ -1,15 +1,19 @@
 package embedded
 
-import "slices"
+import (
+	"encoding/binary"
+	"slices"
+)
 
 // alphabet describes the digits of an encoding.
 type alphabet struct {
 	digits [256]digit // by character
+	bits   uint8      // of each digit
 	shifts []uint8    // the bit positions within a byte at which a digit can begin
 }
 
-// digit is the meaning of a character. A character that is not a digit has no bits.
-type digit struct{ value, bits uint8 }
+// digit is the meaning of a character. Its count is 1 for a digit, and 0 for any other character.
+type digit struct{ value, count uint8 }
 
 const alphanumerics = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
 
@@ -19,10 +23,10 @@ var (
 )
 
 func newAlphabet(bits uint8, shifts []uint8, variants ...string) *alphabet {
-	a := &alphabet{shifts: shifts}
+	a := &alphabet{bits: bits, shifts: shifts}
 	for _, characters := range variants {
 		for value, c := range characters {
-			a.digits[c] = digit{value: uint8(value), bits: bits}
+			a.digits[c] = digit{value: uint8(value), count: 1}
 		}
 	}
 	return a
@@ -34,11 +38,12 @@ func newAlphabet(bits uint8, shifts []uint8, variants ...string) *alphabet {
 // It holds the last bits back. They are never part of a header, because a nonce and a tag follow each header.
 type decoder struct {
 	*alphabet
-	aligned []layer // by shift
-	bits    uint32  // the latest bits
-	pending uint8   // how many of them are not yet in a word
-	words   []uint16
-	bytes   []byte
+	aligned  []layer // by shift
+	pending  []byte  // the values of the digits that are not decoded yet
+	hasBegun bool    // the text has had enough digits for a header
+	last     byte    // the last decoded byte
+	packed   []byte
+	shifted  []byte
 }
 
 // newDecoder returns a decoder that writes to copies of an unused layer.
@@ -47,38 +52,72 @@ func newDecoder(a *alphabet, next layer) *decoder {
 }
 
 func (d *decoder) write(text []byte) {
-	words := d.decode(text)
-	d.bytes = slices.Grow(d.bytes[:0], len(words))
-	decoded := d.bytes[:len(words)]
+	d.pending = d.appendDigits(d.pending, text)
+	d.hasBegun = d.hasBegun || len(d.pending)*int(d.bits) >= 8*MinHeaderBytes
+	if !d.hasBegun || len(d.pending) < wordBytes {
+		return
+	}
+	size := d.pack()
+	d.shifted = slices.Grow(d.shifted[:0], size+wordBytes)[:size+wordBytes]
 	for i, shift := range d.shifts {
-		for j, word := range words {
-			decoded[j] = byte(word >> shift)
-		}
-		d.aligned[i].write(decoded)
+		shiftRight(d.shifted, d.packed, shift)
+		d.aligned[i].write(d.shifted[:size])
 	}
 }
 
-// decode returns a word for each decoded byte. The upper half of a word is the byte before it.
-func (d *decoder) decode(text []byte) []uint16 {
-	d.words = slices.Grow(d.words[:0], len(text))
-	words := d.words[:len(text)]
-	bits := d.bits
-	position := int(d.pending)
-	for _, c := range text { // A word is overwritten until its byte is complete, which saves an unpredictable branch.
-		digit := d.digits[c]
-		current := position / 8
-		bits = bits<<digit.bits | uint32(digit.value)
-		position += int(digit.bits)
-		words[current] = uint16(bits >> (position & 7))
+// appendDigits appends the value of each digit in a text.
+func (a *alphabet) appendDigits(values, text []byte) []byte {
+	end := len(values)
+	values = slices.Grow(values, len(text))[:end+len(text)]
+	digits := &a.digits
+	for _, c := range text { // The value of any other character is overwritten, which saves an unpredictable branch.
+		values[end] = digits[c].value
+		end += int(digits[c].count)
 	}
-	d.bits = bits
-	d.pending = uint8(position % 8)
-	return words[:position/8]
+	return values[:end]
+}
+
+// pack decodes each complete group of eight pending digits, and returns the number of bytes. In packed, these follow
+// the previous byte, and precede a spare word.
+func (d *decoder) pack() (size int) {
+	bits := uint(d.bits & 7)
+	size = len(d.pending) / wordBytes * int(bits)
+	d.packed = slices.Grow(d.packed[:0], 1+size+wordBytes)[:1+size+wordBytes]
+	d.packed[0] = d.last
+	digits := d.pending
+	for out := d.packed[1:]; len(digits) >= wordBytes; digits = digits[wordBytes:] {
+		w := binary.BigEndian.Uint64(digits)
+		w = w&0xff00ff00ff00ff00>>(8-bits) | w&0x00ff00ff00ff00ff // join pairs of digits, then pairs of those
+		w = w&0xffff0000ffff0000>>(16-2*bits) | w&0x0000ffff0000ffff
+		w = w>>32<<(4*bits) | w&0xffffffff
+		binary.BigEndian.PutUint64(out, w<<((64-8*bits)&63))
+		out = out[bits:]
+	}
+	d.pending = append(d.pending[:0], digits...)
+	d.last = d.packed[size]
+	return size
+}
+
+// shiftRight shifts the bits of src, and writes the result without its first byte to dst, in whole words.
+func shiftRight(dst, src []byte, shift uint8) {
+	shift &= 7
+	low := eachByte * uint64(0xff>>shift)
+	for len(src) > wordBytes && len(dst) >= wordBytes {
+		previous := binary.LittleEndian.Uint64(src)
+		current := binary.LittleEndian.Uint64(src[1:])
+		binary.LittleEndian.PutUint64(dst, current>>shift&low|previous<<(8-shift)&^low)
+		src = src[wordBytes:]
+		dst = dst[wordBytes:]
+	}
 }
 
 func (d *decoder) reset() {
-	d.bits = 0
-	d.pending = 0
+	d.pending = d.pending[:0]
+	if !d.hasBegun {
+		return
+	}
+	d.hasBegun = false
+	d.last = 0
 	for i := range d.aligned {
 		d.aligned[i].reset()
 	}

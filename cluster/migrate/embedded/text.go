@@ -1,6 +1,16 @@
 package embedded
 
-import "bytes"
+import (
+	"bytes"
+	"encoding/binary"
+)
+
+// The loops over all input handle a word of eight bytes at a time.
+const (
+	wordBytes = 8
+	eachByte  = 0x0101010101010101 // a factor that repeats a byte
+	highBits  = 0x80 * eachByte
+)
 
 // minTextBytes is the length from which text within binary data is decoded. No encoded header is shorter.
 const minTextBytes = 48
@@ -41,13 +51,29 @@ func (f *textFilter) filter(data []byte) []byte {
 			at += length
 			continue
 		}
-		text = append(text, escaped[at])
-		at++
+		end := at + 1
+		for end+wordBytes <= len(escaped) && !mayHaveEscape(binary.LittleEndian.Uint64(escaped[end:])) {
+			end += wordBytes
+		}
+		for end < len(escaped) && escapes[escaped[end]] == nil {
+			end++
+		}
+		text = append(text, escaped[at:end]...)
+		at = end
 	}
 	f.held = append(escaped[:0], escaped[at:]...)
 	f.text = text
 	return text
 }
+
+// mayHaveEscape reports whether a word of ASCII has the first character of one of the escapes.
+func mayHaveEscape(w uint64) bool {
+	equal := func(c uint64) uint64 { return (w ^ c*eachByte) - eachByte } // sets the high bit of a byte that is c
+	return (equal('\\')|equal('%')|equal('&'))&highBits != 0
+}
+
+// isPrintable reports whether all bytes of a word are printable ASCII.
+func isPrintable(w uint64) bool { return (w|(w-' '*eachByte)|(w+eachByte))&highBits == 0 }
 
 // matchEscape returns the replacement and the length of the escape sequence at the start of text. For an unknown
 // sequence, it drops only the first character.
@@ -64,10 +90,20 @@ func matchEscape(text []byte) (replacement string, length int) {
 // drops zero bytes, which turns UTF-16 into ASCII.
 func appendText(text, data []byte) []byte {
 	for at := 0; at < len(data); at = nextRun(data, at+1) {
-		for ; at < len(data) && isText[data[at]]; at++ {
-			if data[at] != 0 {
-				text = append(text, data[at])
+		for at < len(data) && isText[data[at]] {
+			if data[at] == 0 {
+				at++
+				continue
 			}
+			end := at + 1
+			for end+wordBytes <= len(data) && isPrintable(binary.LittleEndian.Uint64(data[end:])) {
+				end += wordBytes
+			}
+			for end < len(data) && isText[data[end]] && data[end] != 0 {
+				end++
+			}
+			text = append(text, data[at:end]...)
+			at = end
 		}
 	}
 	return text
