@@ -1,6 +1,10 @@
 package embedded
 
-import "slices"
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+)
 
 // signature is a pattern of bytes at a fixed offset.
 type signature struct {
@@ -73,9 +77,27 @@ func IsContainer(value []byte) bool {
 // WasContainer reports whether the value of the last Search is in a format that can hide further ciphertexts.
 func (s *Scanner) WasContainer() bool { return IsContainer(s.Start()) }
 
-// WasText reports whether the value of the last Search starts with text, in any encoding that extends ASCII.
-func (s *Scanner) WasText() bool {
-	return !slices.ContainsFunc(s.Start(), func(c byte) bool { return c < '\a' })
+// WasText reports whether the value of the last Search is text, in UTF-16 or any encoding that extends ASCII.
+func (s *Scanner) WasText() bool { return !s.isBinary }
+
+// hasBinary reports whether a part of the current value has a control character that no text has. The part must begin
+// at an even offset.
+func (s *Scanner) hasBinary(part []byte) bool {
+	var order binary.ByteOrder
+	switch {
+	case bytes.HasPrefix(s.Start(), []byte("\xff\xfe")):
+		order = binary.LittleEndian
+	case bytes.HasPrefix(s.Start(), []byte("\xfe\xff")):
+		order = binary.BigEndian
+	default:
+		return slices.ContainsFunc(part, func(c byte) bool { return c < '\a' })
+	}
+	for ; len(part) >= 2; part = part[2:] {
+		if order.Uint16(part) < '\a' {
+			return true
+		}
+	}
+	return false
 }
 
 // Start returns the first MiB of the value of the last Search. It is valid until the next one.

@@ -1,5 +1,5 @@
 // Package embedded finds Meridian ciphertexts inside other formats, such as SOPS files, Tink envelopes and messages of
-// the AWS Encryption SDK. It parses none of these formats.
+// the AWS Encryption SDK. The search parses none of these formats.
 //
 // A [Scanner] searches a stream for ciphertext headers. It also decodes all text in the stream as Base64 and as
 // hexadecimal, and searches the results in the same way. It cannot know where an encoded value begins, so it decodes at
@@ -11,12 +11,10 @@ package embedded
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"io"
 	"slices"
 
-	"meridian/cluster/migrate/agefile"
 	"meridian/crypto"
 )
 
@@ -34,8 +32,10 @@ const (
 
 // Scanner reports each ciphertext in its input.
 type Scanner struct {
-	top   layer
-	start bytes.Buffer // the first largeBytes of a value in Search
+	top      layer
+	start    bytes.Buffer // the first largeBytes of a value in Search
+	part     bytes.Buffer // each further part
+	isBinary bool
 }
 
 // NewScanner returns a Scanner that calls found with the header of each ciphertext.
@@ -60,27 +60,32 @@ func (s *Scanner) Write(data []byte) (int, error) {
 func (s *Scanner) Reset() {
 	s.top.reset()
 	s.start.Reset()
+	s.isBinary = false
 }
 
 // Search searches one value, and returns any error of its reader. It reads only the start of a large binary age file,
 // whose header has all its keys. Armored files are read whole, because a text can hold several.
 func (s *Scanner) Search(ctx context.Context, value io.Reader) error {
 	s.Reset()
-	size, err := s.start.ReadFrom(io.LimitReader(value, largeBytes))
-	s.Scan(s.start.Bytes())
-	if err != nil || size < largeBytes {
+	err := s.searchPart(&s.start, value)
+	if err != nil || s.start.Len() < largeBytes || isAgeFile(s.Start()) && s.isBinary {
 		return err
 	}
-	if file, err := agefile.Open(bytes.NewReader(s.start.Bytes()), size); err == nil && !file.IsArmored {
-		return nil
+	for ctx.Err() == nil {
+		if err := s.searchPart(&s.part, value); err != nil || s.part.Len() < largeBytes {
+			return err
+		}
 	}
-	for err == nil && ctx.Err() == nil {
-		_, err = io.CopyN(s, value, largeBytes)
-	}
-	if err == io.EOF {
-		return nil
-	}
-	return cmp.Or(err, ctx.Err())
+	return ctx.Err()
+}
+
+// searchPart reads the next largeBytes of a value into a buffer, and searches them.
+func (s *Scanner) searchPart(buffer *bytes.Buffer, value io.Reader) error {
+	buffer.Reset()
+	_, err := buffer.ReadFrom(io.LimitReader(value, largeBytes))
+	s.Scan(buffer.Bytes())
+	s.isBinary = s.isBinary || s.hasBinary(buffer.Bytes())
+	return err
 }
 
 // layer searches the input, or one way to decode it.

@@ -2,6 +2,7 @@ package report
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -165,6 +166,9 @@ func (c *Census) countRow(ctx context.Context, row *rowfile.Row) error {
 	case startsWithBlob && found == 0: // only the search requires that the ids are UUIDs
 		c.countBlob(blob.Header)
 	case startsWithBlob && found == 1:
+	case found > 0 && !c.values.WasText() && !c.values.WasEnvelope(): // a compressed or encrypted part may have more
+		c.countUnknown(row)
+		c.Kinds.Archives.add(cmp.Or(gitDirectory(c.name()), c.name()), c.limit(maxNamedArchives))
 	case found > 0 && !c.values.WasContainer():
 		c.Envelopes++
 	default:
@@ -175,20 +179,30 @@ func (c *Census) countRow(ctx context.Context, row *rowfile.Row) error {
 
 // search counts the blobs in a row's value.
 func (c *Census) search(ctx context.Context, row *rowfile.Row, startsWithBlob bool) error {
-	switch source, isStreamed := row.Source.(rowfile.ValueOpener); {
-	case isStreamed:
+	source, isStreamed := row.Source.(rowfile.ValueOpener)
+	isDecoded := startsWithBlob && row.HasOneEncodedValue() && !bytes.Equal(row.Blob, row.Value())
+	if !isStreamed && !isDecoded && row.Text() == nil {
+		source = smallValue(row.Value())
+	}
+	switch {
+	case source != nil:
 		err := searchValue(ctx, source, c.searchStream)
 		if isPacked(err) && row.Line == 0 { // the rest may be stored without compression; a line cannot be read twice
 			return cmp.Or(searchValue(ctx, source, c.values.Search), err)
 		}
 		return err
-	case startsWithBlob && row.HasOneEncodedValue(): // it was decoded at the right alignment, which saves the others
+	case isDecoded: // it was decoded at the right alignment, which saves the others
 		c.values.Scan(row.Blob)
 	default:
 		c.values.Scan(row.Value())
 	}
 	return nil
 }
+
+// smallValue is a table's value that was read with its row. Like a large one, it may be binary or compressed.
+type smallValue []byte
+
+func (v smallValue) OpenValue() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(v)), nil }
 
 func searchValue(ctx context.Context, source rowfile.ValueOpener, search func(context.Context, io.Reader) error) error {
 	value, err := source.OpenValue()

@@ -33,7 +33,8 @@ func (l *Listing) add(name string, limit int) {
 
 // UnknownRows divides the rows that may need any key.
 type UnknownRows struct {
-	// Archives has archives, databases, git repositories, and compressed files that were not searched to their end.
+	// Archives has archives, databases, git repositories, compressed files that were not searched to their end, and
+	// binary values that show some ciphertexts and may hide others.
 	Archives   Listing `json:"archives,omitzero"`
 	Unreadable Listing `json:"unreadable,omitzero"`    // files that cannot be opened, and malformed rows
 	Other      Listing `json:"other,omitzero"`         // binary files and values without a match

@@ -115,7 +115,7 @@ func TestCensusLimitsExpansion(t *testing.T) {
 	const limit = rowfile.ExpansionAllowance + rowfile.MaxExpansion*compressedBytes
 	for size, unknown := range map[int]int64{limit: 0, limit + 1: 1} {
 		content := make([]byte, size)
-		copy(content[1:], blob)
+		copy(content, blob)
 		var padded bytes.Buffer
 		w := gzip.NewWriter(&padded)
 		w.Extra = make([]byte, compressedBytes-len(gzipped(content))-2) // Extra has a 2-byte length prefix

@@ -50,7 +50,11 @@ func TestTableCensusSearchesValuesOfAnySize(t *testing.T) {
 			}
 			var census report.Census
 			s.must(json.Unmarshal(out, &census))
-			if len(census.Counts) != 1 || census.Counts[0].Blobs != int64(len(offsets)) || census.Unknown != 0 {
+			unknown := int64(0)
+			if column == "b" { // after other binary data, an envelope is no evidence
+				unknown = int64(len(offsets) - 1)
+			}
+			if len(census.Counts) != 1 || census.Counts[0].Blobs != int64(len(offsets)) || census.Unknown != unknown {
 				t.Errorf("column %s: got %s, want one ciphertext in each row", column, out)
 			}
 		}

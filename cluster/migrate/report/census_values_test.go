@@ -1,0 +1,79 @@
+package report
+
+import (
+	"bytes"
+	"encoding/base64"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/fstest"
+
+	"meridian/cluster/migrate/rowfile"
+	"meridian/crypto/blobtext"
+)
+
+func TestAddValueCountsMatchesAndArchives(t *testing.T) {
+	tink := readEnvelope(t, "tink-envelope.bin")
+	name := func() string { return "7" }
+	var c Census
+	add := func(column string, value []byte, want int64) {
+		if got, err := c.AddValue(t.Context(), column, value, name); got != want || err != nil {
+			t.Errorf("%q: got %d blobs and %v, want %d", value, got, err, want)
+		}
+	}
+	prose := bytes.Repeat([]byte("PAR1 has mustard"), 50)
+	add("b", slices.Concat([]byte("\x00"), tink), 1)
+	add("a", gzipped(bytes.Repeat(tink, 9)), 9)
+	add("c", slices.Concat([]byte("\x1f\x8b\x08\xff"), prose), 0)
+	add("d", slices.Concat([]byte("SQLite format 3\x00"), prose), 0)
+	c.Finish()
+	got := fmt.Sprint(c.Rows, c.Unknown, c.Kinds.Archives.Names, c.Counts[0].Rows.Names, c.Regions)
+	if want := "3 1 [d: 7] [a: 7] [{cn-local-1 10}]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	if n := testing.AllocsPerRun(10, func() { add("c", prose, 0) }); n != 0 {
+		t.Errorf("a value without a match takes %v allocations, want 0", n)
+	}
+}
+
+// The rule is the same for a file and for a small value of a table.
+func TestBinaryValueIsEvidenceOnlyInAKnownFormat(t *testing.T) {
+	tink := readEnvelope(t, "tink-envelope.bin")
+	sdk := readEnvelope(t, "sdk-two-keys.bin")
+	keyset := readEnvelope(t, "tink-keyset.bin")
+	text := []byte("key: " + base64.StdEncoding.EncodeToString(tink) + "\n")
+	utf16 := []byte("\xff\xfe")
+	for _, c := range text {
+		utf16 = append(utf16, c, 0)
+	}
+	for name, c := range map[string]struct {
+		value   []byte
+		unknown int64
+	}{
+		"Tink":             {tink, 0},
+		"Tink with prefix": {slices.Concat([]byte("\x01abcd"), tink), 0},
+		"keyset":           {keyset, 0},
+		"SDK 2":            {sdk, 0},
+		"SDK 1":            {slices.Concat([]byte("\x01\x80\x03\x78"), sdk[19:]), 0},
+		"age":              {readEnvelope(t, "meridian.age"), 0},
+		"UTF-16":           {utf16, 0},
+		"keyset and more":  {slices.Concat(keyset, []byte("more")), 1},
+		"cut SDK header":   {sdk[:400], 1},
+		"wrong length":     {slices.Concat([]byte{0, 0, 1}, tink[3:]), 1},
+		"two raw blobs":    {bytes.Repeat(tink[4:124], 2), 1},
+		"binary at last":   {slices.Concat(text, bytes.Repeat([]byte("!"), 1<<20), []byte{0}), 1},
+	} {
+		var row rowfile.Row
+		row.ReadBinaryBlob(new(blobtext.Column), c.value)
+		var table Census
+		table.begin("", nil)
+		if err := table.countRow(t.Context(), &row); err != nil {
+			t.Fatal(err)
+		}
+		for _, got := range []*Census{&table, censusOf(t, fstest.MapFS{"f": {Data: c.value}}, false)} {
+			if got.blobs == 0 || got.Unknown != c.unknown || got.Kinds.Archives.Count != c.unknown || got.Unreadable != 0 {
+				t.Errorf("%s: got %d blobs and %+v, want matches and %d archives", name, got.blobs, got.Kinds, c.unknown)
+			}
+		}
+	}
+}
