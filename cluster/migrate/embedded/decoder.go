@@ -68,11 +68,25 @@ func (d *decoder) write(text []byte) {
 // appendDigits appends the value of each digit in a text.
 func (a *alphabet) appendDigits(values, text []byte) []byte {
 	end := len(values)
-	values = slices.Grow(values, len(text))[:end+len(text)]
-	digits := &a.digits
-	for _, c := range text { // The value of any other character is overwritten, which saves an unpredictable branch.
-		values[end] = digits[c].value
-		end += int(digits[c].count)
+	values = slices.Grow(values, len(text)+wordBytes)[:end+len(text)+wordBytes]
+	// The value of any other character is overwritten, which saves an unpredictable branch.
+	put := func(out *[wordBytes]byte, at uint, c byte) uint {
+		out[at%wordBytes] = a.digits[c].value
+		return at + uint(a.digits[c].count)
+	}
+	for ; len(text) >= wordBytes; text = text[wordBytes:] { // unrolled, so that a word needs one bounds check
+		out := (*[wordBytes]byte)(values[end:])
+		n := put(out, 0, text[0])
+		n = put(out, n, text[1])
+		n = put(out, n, text[2])
+		n = put(out, n, text[3])
+		n = put(out, n, text[4])
+		n = put(out, n, text[5])
+		n = put(out, n, text[6])
+		end += int(put(out, n, text[7]))
+	}
+	for _, c := range text {
+		end += int(put((*[wordBytes]byte)(values[end:]), 0, c))
 	}
 	return values[:end]
 }

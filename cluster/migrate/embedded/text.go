@@ -112,7 +112,12 @@ func appendText(text, data []byte) []byte {
 // nextRun returns the start of the next run of text that has minTextBytes or reaches the end of data. It checks each
 // candidate from its end, and so skips most bytes of binary data.
 func nextRun(data []byte, from int) int {
+	const lastWord = minTextBytes - wordBytes
 	for from < len(data) {
+		if from+minTextBytes <= len(data) && binary.LittleEndian.Uint64(data[from+lastWord:])&highBits != 0 {
+			from += lastWord + 1
+			continue
+		}
 		start := min(from+minTextBytes, len(data))
 		for start > from && isText[data[start-1]] {
 			start--
