@@ -148,6 +148,7 @@ const (
 // layout holds the results of inspecting a table.
 type layout struct {
 	name        string // quoted, with its schema
+	schema      string // MySQL only: as the server spells it
 	key         keyColumns
 	blobKind    columnKind // kindText or kindBytes
 	maxBlobLen  int64      // capacity of the blob column in characters or bytes; 0 if unlimited

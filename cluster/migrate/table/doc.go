@@ -20,5 +20,7 @@
 // A run does not move a row that is inserted before its current position. A second run finds such rows, and leaves the
 // rows of the first run unchanged.
 //
+// A [Search] reads a whole database for a census. It needs no key, and no column to be named.
+//
 // This is the only package that uses SQL or imports the database drivers.
 package table

@@ -19,10 +19,10 @@ import (
 // those of the unique index, so no two keys compare equal.
 type mySQL struct {
 	*selection
-	pool          *sql.DB
-	database      string // the default schema
-	schema, table string // as the server spells them
-	rowEnd        string // for a system-versioned table, the column with the end of a version's validity
+	pool     *sql.DB
+	database string // the default schema
+	table    string // as the server spells it
+	rowEnd   string // for a system-versioned table, the column with the end of a version's validity
 	// byKey is the table with the key's index forced, because a scan would lock other rows too.
 	byKey string
 	keep  string // further assignments of each update: see keepAutomatic

@@ -35,12 +35,10 @@ func (m *mySQL) keepAutomatic(ctx context.Context, columns map[string]column) er
 	if err != nil || seesAll && len(denied) == 0 {
 		return err
 	}
-	var user string
-	if err := m.pool.QueryRowContext(ctx, "SELECT CURRENT_USER()").Scan(&user); err != nil {
+	account, err := m.account(ctx)
+	if err != nil {
 		return err
 	}
-	at := strings.LastIndexByte(user, '@')
-	account := quoteName(user[:at], mySQLQuote) + "@" + quoteName(user[at+1:], mySQLQuote)
 	if !seesAll { // the catalog hides the columns that the user may not read
 		m.overwrites = fmt.Errorf(
 			"this user cannot see all columns, so a write may overwrite one that has ON UPDATE CURRENT_TIMESTAMP. "+
@@ -53,6 +51,16 @@ func (m *mySQL) keepAutomatic(ctx context.Context, columns map[string]column) er
 			"To keep the values: GRANT UPDATE (%[1]s) ON %s TO %s", strings.Join(denied, ", "), m.name, account,
 	)
 	return nil
+}
+
+// account returns the user as a GRANT statement names it.
+func (m *mySQL) account(ctx context.Context) (string, error) {
+	var user string
+	if err := m.pool.QueryRowContext(ctx, "SELECT CURRENT_USER()").Scan(&user); err != nil {
+		return "", err
+	}
+	name, host, _ := strings.CutLast(user, "@")
+	return quoteName(name, mySQLQuote) + "@" + quoteName(host, mySQLQuote), nil
 }
 
 // isAllowed reports whether the user has the privileges for a statement. A read-only server does not tell, and counts

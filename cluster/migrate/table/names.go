@@ -64,3 +64,11 @@ func quoteName(name string, quote byte) string {
 	q := string(quote)
 	return q + strings.ReplaceAll(name, q, q+q) + q
 }
+
+// spellName returns a part of a table's name as parseTable reads it, with quotes only if it needs them.
+func spellName(name string, quote byte) string {
+	if strings.ContainsAny(name, "."+string(quote)) {
+		return quoteName(name, quote)
+	}
+	return name
+}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 )
@@ -271,15 +272,20 @@ SELECT LEAST(
 // isBehindPooler reports whether the server's process is another than the one that the login has announced. A pooler
 // announces an id of its own, because it must route the requests to cancel a query.
 func (p *postgres) isBehindPooler(ctx context.Context) (isPooled bool, err error) {
-	conn, err := p.pool.Conn(ctx)
-	if err != nil {
-		return false, err
-	}
-	err = conn.Raw(func(driverConn any) error {
-		c := driverConn.(*stdlib.Conn).Conn()
+	err = p.withConn(ctx, func(c *pgx.Conn) error {
 		return c.QueryRow(ctx, "SELECT pg_backend_pid() <> $1::bigint", int64(c.PgConn().PID())).Scan(&isPooled)
 	})
-	return isPooled, errors.Join(err, conn.Close())
+	return isPooled, err
+}
+
+// withConn calls do with a connection of the pool, as the driver represents it.
+func (p *postgres) withConn(ctx context.Context, do func(*pgx.Conn) error) error {
+	conn, err := p.pool.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	err = conn.Raw(func(driverConn any) error { return do(driverConn.(*stdlib.Conn).Conn()) })
+	return errors.Join(err, conn.Close())
 }
 
 // classify classifies an error by its SQLSTATE.

@@ -19,6 +19,8 @@ const (
 func (t *Table) row(r record, number int64) *rowfile.Row {
 	row := &rowfile.Row{Number: number, ID: r.key, To: r.to.text(), SourceKey: r.source.text()}
 	switch {
+	case r.size <= 0 && t.spec.ForCensus: // it needs no key
+		row.Skip = true
 	case r.size < 0:
 		row.Reject(rowfile.CodeNoBlob, "the column is NULL; exclude such rows with --where")
 	case r.size > maxColumnBytes:

@@ -301,6 +301,16 @@ func (s *Source) server() string {
 // GoString keeps %#v from printing the password.
 func (s *Source) GoString() string { return s.String() }
 
+// withoutReadTimeout returns the configuration for statements that may take hours.
+func (s *Source) withoutReadTimeout() *Source {
+	if s.mysql == nil {
+		return s
+	}
+	cfg := s.mysql.Clone()
+	cfg.ReadTimeout = 0
+	return &Source{mysql: cfg}
+}
+
 // openPool returns a connection pool that connects lazily.
 func (s *Source) openPool() (*sql.DB, error) {
 	if s.postgres != nil {

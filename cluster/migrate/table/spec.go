@@ -28,7 +28,7 @@ type Spec struct {
 	// Where is an SQL condition supplied by the operator. If it is empty, all rows are selected.
 	Where string
 	// ForCensus also selects the old versions of the rows of a system-versioned table and the rows of the tables that
-	// inherit from this one, and accepts a JSON column. None of these can be written.
+	// inherit from this one, and accepts a JSON column. None of these can be written. It skips NULL and empty values.
 	ForCensus bool
 	// Page is the most rows that are read at a time. The default is 16,000.
 	Page int

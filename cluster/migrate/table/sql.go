@@ -12,6 +12,7 @@ import (
 // dialect is the SQL that differs between PostgreSQL and MySQL.
 type dialect interface {
 	inspector
+	searcher
 	// afterBegin applies the settings of a transaction.
 	afterBegin(ctx context.Context, tx *sql.Tx, mode txMode) error
 	// beforeCommit returns an error if the results of the transaction cannot be trusted.

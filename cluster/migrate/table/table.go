@@ -58,6 +58,9 @@ func Open(ctx context.Context, source *Source, spec Spec) (*Table, error) {
 // Name returns the database's URL, without user, password and parameters, followed by the table's name.
 func (t *Table) Name() string { return t.source.String() + " " + t.layout.name }
 
+// Database returns the first part of Name.
+func (t *Table) Database() string { return t.source.String() }
+
 // KeyOrder describes the order of the keys. A run resumes after a key, so resuming in a different order would miss rows
 // and must be rejected.
 func (t *Table) KeyOrder() string { return t.layout.key.order() }

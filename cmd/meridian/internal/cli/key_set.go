@@ -35,6 +35,8 @@ type SetKey struct {
 	Error    string             `json:"error,omitempty"`
 	DeleteAt string             `json:"delete_at,omitempty"`
 	Regions  []kms.RegionResult `json:"regions,omitempty"`
+	// Ciphertexts counts those that still need the key, for "key retire".
+	Ciphertexts int64 `json:"ciphertexts,omitempty"`
 
 	Key     kms.Key  `json:"-"`
 	Session *Session `json:"-"` // turns to this key's home, whatever the homes of the others
@@ -199,6 +201,12 @@ func (set *KeySet) Confirm(f *ConfirmFlags, action string, lines ...string) erro
 // Report prints the result of each key in order, and its error to stderr. It returns Err. A deletion from an earlier
 // run that the partner still lacks makes the command end as that run did.
 func (set *KeySet) Report(ctx context.Context) error {
+	return set.ReportWith(ctx, set, func(io.Writer) {})
+}
+
+// ReportWith is like Report for a command whose result extends the set. footer prints the extension as text. With
+// --output jsonl, which has a line for each key, that text goes to stderr.
+func (set *KeySet) ReportWith(ctx context.Context, result any, footer func(io.Writer)) error {
 	s := set.session
 	var deleted []string
 	var pairing *kms.Pairing
@@ -216,13 +224,20 @@ func (set *KeySet) Report(ctx context.Context) error {
 	if s.Explain {
 		return cmp.Or(set.Err(), kms.ErrExplained)
 	}
-	err := cliout.Rows(s.Printer, set, set.Keys, []string{"KEY", "ALIASES", "RESULT"}, func(k *SetKey) []string {
-		result := cmp.Or(k.Done, "unchanged")
+	err := cliout.Rows(s.Printer, result, set.Keys, []string{"KEY", "ALIASES", "RESULT"}, func(k *SetKey) []string {
+		outcome := cmp.Or(k.Done, "unchanged")
 		if k.err != nil && k.Done == "" {
-			result = "failed"
+			outcome = "failed"
 		}
-		return []string{cliout.Printable(k.ID), cliout.Printable(strings.Join(k.Aliases, ", ")), result}
+		return []string{cliout.Printable(k.ID), cliout.Printable(strings.Join(k.Aliases, ", ")), outcome}
 	})
+	switch {
+	case s.Quiet:
+	case s.IsHuman():
+		err = cmp.Or(err, s.Value(nil, footer))
+	case s.Format == "jsonl":
+		footer(s.Err)
+	}
 	return cmp.Or(err, set.Err(), s.ReportUndelivered(ctx, pairing, deleted...))
 }
 

@@ -158,8 +158,6 @@ func openDir(cfg rowdir.Config) (*rowdir.Dir, error) {
 	return files, files.Open()
 }
 
-func (f *dirFlags) describe() string { return f.dir + " (" + f.glob + ")" }
-
 // count adds the directory's files to the census.
 func (f *dirFlags) count(c *cobra.Command, p *cliout.Printer, census *censusView) error {
 	ctx, stop := process.Interruptible(c.Context())

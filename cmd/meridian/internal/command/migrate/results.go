@@ -8,12 +8,13 @@ import (
 // Results returns the type that each command prints with --output json, for generating the schema.
 func Results() map[string]any {
 	return map[string]any{
-		"key census":                  censusView{},
-		"key retire":                  retirement{},
-		"migrate plan":                planView{},
-		"migrate run, migrate status": runView{},
-		"migrate verify":              remote.Verification{},
-		"migrate report":              report.Report{},
-		"migrate rollback":            rollbackView{},
+		"key census":                            censusView{},
+		"key retire":                            retirement{},
+		"key retire with several keys or --tag": retiredSet{},
+		"migrate plan":                          planView{},
+		"migrate run, migrate status":           runView{},
+		"migrate verify":                        remote.Verification{},
+		"migrate report":                        report.Report{},
+		"migrate rollback":                      rollbackView{},
 	}
 }

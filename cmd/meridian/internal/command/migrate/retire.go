@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -31,7 +30,7 @@ type retirement struct {
 	Version     string   `json:"key_version_id"` // empty without --version
 	Number      int      `json:"version"`        // 1 is the oldest, and 0 stands for all
 	Created     string   `json:"created"`
-	Census      []string `json:"census"`      // the files, directory and table that were read
+	Census      []string `json:"census"`      // the files, directory, table and database that were read
 	Rows        int64    `json:"rows"`        // in them
 	Unreadable  int64    `json:"unreadable"`  // unknown rows, and other places that were not read
 	Ciphertexts int64    `json:"ciphertexts"` // under the version; always 0 on success
@@ -48,6 +47,8 @@ type retirement struct {
 	Needed []report.Count `json:"needed,omitempty"`
 	// Unknown lists the unknown rows of each place that has any.
 	Unknown []report.UnknownRows `json:"unknown,omitempty"`
+	// Statement says what was searched, and how to repeat that.
+	Statement *evidence `json:"statement,omitempty"`
 	rowdir.Omissions
 	kms.ResponseInfo
 	hasEnvelopes bool             // the census has found ciphertexts inside another format
@@ -59,8 +60,9 @@ type retirement struct {
 	everywhere   bool             // the key has replicas besides a partner, so its deletion needs kms.ScopeAll
 	elsewhere    error            // set if only a region that the caller does not reach can delete the key
 	incomplete   error            // set if a region has not confirmed the deletion
-	hasNonFiles  bool             // Census includes a directory or a table
-	empty        []string         // entries of Census that had no rows
+	hasNonFiles  bool             // Census includes a directory or a database
+	empty        []string         // why places of Census are no evidence
+	pendingUntil string           // the date of a deletion that was scheduled earlier
 }
 
 // retireFlags are the flags of `meridian key retire`.
@@ -71,7 +73,6 @@ type retireFlags struct {
 	table      tableFlags
 	version    string
 	census     []string
-	places     []censusPlace // set by choosePlaces
 	tags       []string
 	unreadable bool
 	allowInUse bool
@@ -88,7 +89,7 @@ func NewRetireCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "retire KEY... [--version VERSION] --census FILE...",
 		Short: "Delete a key that no ciphertext needs, or check one version",
-		Long: `Counts, offline, the ciphertexts in the given files that are encrypted under
+		Long: `Counts, offline, the ciphertexts in the given places that are encrypted under
 any version of KEY, and exits with code 6 if there are any. Otherwise it asks for
 confirmation and schedules the key for deletion. "meridian key undelete" cancels
 that during the waiting period.
@@ -102,7 +103,8 @@ Several keys, or --tag, share one census and one confirmation. If any key is
 needed or in use, none is deleted. The command reports each key, and can be
 repeated. An earlier deletion keeps its date, which is a failure if that is later
 than --pending-days. If your credentials do not reach the home region of some keys,
-those fail and the others are deleted: repeat the command in that region.
+those fail and the others are deleted: repeat the command in that region. A key
+that is already pending deletion and still has ciphertexts is only reported.
 
 --tag needs kms:ListKeys, and kms:ListResourceTags on all keys. It selects this
 region's keys, so it misses the partner's --local keys.
@@ -118,14 +120,19 @@ names the nodes and regions that it could not ask. It cannot see a caller that i
 idle during that time, so disable the key first and watch for denied calls.
 
 The check covers only the places that you pass, so include every place that
-stores ciphertexts. Use --dir and --glob for a directory, and --db for a table.
-It searches all fields of a file's rows, but only the --column of a table.
-Like "meridian key census", the command finds ciphertexts inside other formats,
-and no flag overrides one that it has found. It takes one directory and one table,
-so check any others with --dry-run first.`,
+stores ciphertexts: files with --census, a directory with --dir and --glob, and a
+database with --db. It takes one directory and one database, so check any others
+with --dry-run first. Like "meridian key census", the command finds ciphertexts
+inside other formats, and no flag overrides one that it has found. It ends with a
+statement of what was searched, and of how to repeat that.
+
+--db searches the whole database, and stops if it cannot read a table or column.
+With --table, --key and --column, each value of that column must also be a known
+ciphertext, NULL or empty. --where filters only that column, and --exclude never
+leaves it out. So --exclude '*' checks that column alone.`,
 		Example: `  meridian key retire alias/payments --version 2 --census keys.jsonl archive.csv.gz
   meridian key retire alias/old --census keys.jsonl --pending-days 30
-  meridian key retire --tag app=invoices --census keys.jsonl`,
+  meridian key retire --tag app=invoices --db env://DB`,
 		ValidArgsFunction: v.CompleteKeys,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
@@ -161,16 +168,16 @@ so check any others with --dry-run first.`,
 
 // checkFlags validates the flags that do not depend on the keys.
 func (f *retireFlags) checkFlags(c *cobra.Command) error {
-	placesErr := f.choosePlaces(c)
+	placesErr := f.checkPlaces(c)
 	switch {
 	case f.version == "" && c.Flags().Changed("version"): // an unset variable must not delete the key
 		return clierr.UsageError(
 			"--version is empty: give the id of the version to retire, or its number (1 is the oldest)",
 		)
-	case len(f.census) == 0 && len(f.places) == 0:
+	case len(f.census) == 0 && !f.dir.given() && !f.table.given():
 		return clierr.UsageError(
 			"specify where the ciphertexts are stored: files with --census FILE, a directory with " +
-				"--dir, or a table with --db",
+				"--dir, or a database with --db",
 		)
 	case f.days < cli.MinDeletionDays || f.days > cli.MaxDeletionDays:
 		return clierr.UsageError(
@@ -196,7 +203,7 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 	if s.Explain {
 		return deleteRetired(ctx, s, f, ref, k, r)
 	}
-	if err := f.count(c, s.Printer, r); err != nil {
+	if err := f.count(c, s.Printer, []string{k.ID}, r); err != nil {
 		return err
 	}
 	if err := f.checkUnneeded(r); err != nil {
@@ -204,7 +211,7 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 	}
 	r.ResponseInfo = k.ResponseInfo
 	r.DryRun = f.DryRun
-	if !r.deletesKey {
+	if !r.deletesKey || f.DryRun && r.pendingUntil != "" { // an auditor repeats the check after the retirement
 		r.Use, err = s.KeyUsage(ctx, k, false)
 		if err != nil {
 			return err
@@ -249,7 +256,7 @@ func (f *retireFlags) findVersion(k kms.Key, versions []kms.KeyVersion) (*retire
 		))
 	}
 	r := &retirement{
-		Key: k.ID, Created: k.Created, Census: f.census, At: time.Now().UTC().Format(time.RFC3339),
+		Key: k.ID, Created: k.Created, pendingUntil: k.DeleteAt,
 		versions: versions, primary: k.PrimaryVersion, deletesKey: f.version == "" || len(versions) == 1,
 	}
 	if f.version == "" {

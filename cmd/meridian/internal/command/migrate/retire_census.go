@@ -6,42 +6,30 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/table"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/kms"
 )
 
-// censusPlace is a directory or a table. Unlike a migration, a retirement may read both, and files too.
-type censusPlace interface {
-	count(c *cobra.Command, p *cliout.Printer, census *censusView) error
-	describe() string // for the statement
-}
-
-// choosePlaces sets f.places, and validates their flags.
-func (f *retireFlags) choosePlaces(c *cobra.Command) error {
+// checkPlaces validates the flags of the directory and the database. Unlike a migration, a retirement may read both,
+// and files too.
+func (f *retireFlags) checkPlaces(c *cobra.Command) error {
 	dirErr := checkNoDirFlags(c)
 	if f.dir.given() {
-		f.places = append(f.places, &f.dir)
 		dirErr = f.dir.checkDir()
-	}
-	if f.table.given() {
-		f.places = append(f.places, &f.table)
 	}
 	return errors.Join(dirErr, f.table.check(c))
 }
 
-// count runs the census over all sources and adds the totals to r and the others. It prints the unknown rows, even
-// with --quiet.
-func (f *retireFlags) count(c *cobra.Command, p *cliout.Printer, r *retirement, others ...*retirement) error {
-	add := func(census *censusView, source string) {
-		for _, each := range append(others, r) {
-			each.add(census, source)
-		}
-	}
+// countPlaces takes a census of each place, and passes it to add.
+func (f *retireFlags) countPlaces(c *cobra.Command, p *cliout.Printer, add func(place, *censusView)) error {
 	for _, path := range f.census {
 		var census censusView
 		census.SearchesWholeRows = true
@@ -51,18 +39,63 @@ func (f *retireFlags) count(c *cobra.Command, p *cliout.Printer, r *retirement, 
 		case err != nil:
 			return err
 		}
-		add(&census, path)
+		add(place{Kind: kindFile, Name: path}, &census)
 	}
-	for _, place := range f.places {
+	if f.dir.given() {
 		var census censusView
-		if err := place.count(c, p, &census); err != nil {
+		if err := f.dir.count(c, p, &census); err != nil {
 			return err
 		}
-		r.Unmatched += census.Unmatched
-		r.PassedOver = append(r.PassedOver, census.PassedOver...)
-		r.Census = append(r.Census, place.describe())
-		r.hasNonFiles = true
-		add(&census, place.describe())
+		add(place{Kind: kindDirectory, Name: f.dir.dir, Glob: f.dir.glob}, &census)
+	}
+	if f.table.given() {
+		return f.countDatabase(c, p, add)
+	}
+	return nil
+}
+
+// countDatabase takes a census of the named column, if there is one, and another of the rest of the database.
+func (f *retireFlags) countDatabase(c *cobra.Command, p *cliout.Printer, add func(place, *censusView)) (err error) {
+	ctx, stop := process.Interruptible(c.Context())
+	defer stop()
+	var named *table.Table
+	if spec := f.table.spec; spec.Table != "" {
+		var census censusView
+		named, err = f.table.countColumn(ctx, p, &census)
+		if err != nil {
+			return err
+		}
+		add(place{Kind: kindColumn, Name: named.Database(), Table: spec.Table, Column: spec.Blob, Where: spec.Where}, &census)
+		if slices.Equal(f.table.exclude, []string{excludeAll}) {
+			return nil
+		}
+	}
+	var census censusView
+	if err := f.table.searchDatabase(ctx, p, &census, named, !f.unreadable); err != nil {
+		return err
+	}
+	add(place{Kind: kindDatabase, Name: census.Database.Database}, &census)
+	return nil
+}
+
+// count runs the census over all places and adds the totals to r and the others. keys name the keys in the statement.
+// It prints the unknown rows, even with --quiet.
+func (f *retireFlags) count(
+	c *cobra.Command, p *cliout.Printer, keys []string, r *retirement, others ...*retirement,
+) error {
+	r.Statement = &evidence{
+		Began: time.Now().UTC().Format(time.RFC3339), Exclude: f.table.exclude, AllowUnreadable: f.unreadable,
+		NotCovered: notCovered, Repeat: repeatCommand(c, keys, f.census),
+	}
+	r.At = r.Statement.Began
+	err := f.countPlaces(c, p, func(at place, census *censusView) {
+		r.addPlace(at, census)
+		for _, each := range append(others, r) {
+			each.add(census)
+		}
+	})
+	if err != nil {
+		return err
 	}
 	if len(r.Unknown) > 0 && f.unreadable {
 		fmt.Fprintln(p.Err, "--allow-unreadable passes over these, which may need the key:")
@@ -75,19 +108,24 @@ func (f *retireFlags) count(c *cobra.Command, p *cliout.Printer, r *retirement, 
 	return nil
 }
 
-// checkUnneeded fails if the census has found a ciphertext, a source is empty, or a row or a place is unknown
+// checkUnneeded fails if the census has found a ciphertext, a source is no evidence, or a row or a place is unknown
 // without --allow-unreadable.
 func (f *retireFlags) checkUnneeded(r *retirement) error {
 	if err := r.checkNoCiphertext(); err != nil {
 		return err
 	}
 	subject := r.subject()
-	switch {
+	switch hidden := r.Statement.hidden(); {
+	case len(hidden) > 0 && !f.unreadable:
+		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
+			"these places of the database cannot be read, so they might still need %s:\n%s", subject, describeHidden(hidden,
+				"Where no GRANT helps, pass --allow-unreadable, but only if you know that those places do not need it."),
+		))
 	case len(r.empty) > 0: // for example, a pattern that matches no file
 		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"%s: no rows found, so there is no evidence whether %s is needed; if that source should "+
+			"%s, so there is no evidence whether %s is needed; if that source should "+
 				"be empty, omit it and pass one that has ciphertexts",
-			strings.Join(r.empty, ", "), subject,
+			strings.Join(r.empty, "; "), subject,
 		))
 	case r.Unreadable > 0 && !f.unreadable:
 		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
@@ -104,9 +142,13 @@ func (r *retirement) checkNoCiphertext() error {
 	if r.Ciphertexts == 0 {
 		return nil
 	}
+	subject := r.subject()
+	if r.pendingUntil != "" {
+		subject += ", which is already pending deletion on " + cliout.FormatDate(r.pendingUntil) + ","
+	}
 	return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
 		"%s is still needed by %s (%s). meridian key census --list names all. Re-encrypt them first: %s",
-		r.subject(), r.describeFound(), r.describePlaces(), howToMove,
+		subject, r.describeFound(), r.describePlaces(), howToMove,
 	))
 }
 
@@ -171,8 +213,25 @@ func (r *retirement) describePlaces() string {
 	return cliout.Printable(strings.Join(parts, "; "))
 }
 
-// add adds the census of one source.
-func (r *retirement) add(census *censusView, source string) {
+// addPlace adds a place to the statement, and notes if it is no evidence.
+func (r *retirement) addPlace(at place, census *censusView) {
+	r.Unmatched += census.Unmatched
+	r.PassedOver = append(r.PassedOver, census.PassedOver...)
+	r.Census = append(r.Census, at.String())
+	r.hasNonFiles = r.hasNonFiles || at.Kind != kindFile
+	hasColumn := slices.ContainsFunc(r.Statement.Places, func(p place) bool { return p.Kind == kindColumn })
+	switch {
+	case at.Kind == kindDatabase && hasColumn: // that column is the evidence
+	case (at.Kind == kindDatabase || at.Kind == kindColumn) && len(census.Counts) == 0:
+		r.empty = append(r.empty, at.String()+": no ciphertext found")
+	case census.Rows == 0:
+		r.empty = append(r.empty, at.String()+": no rows found")
+	}
+	r.Statement.Places = append(r.Statement.Places, at.withCounts(census))
+}
+
+// add adds the counts of one place.
+func (r *retirement) add(census *censusView) {
 	r.Rows += census.Rows
 	r.hasEnvelopes = r.hasEnvelopes || census.Envelopes > 0
 	r.knownRows += census.Rows - census.Unknown
@@ -182,8 +241,8 @@ func (r *retirement) add(census *censusView, source string) {
 			r.Unreadable++
 		}
 	}
-	if census.Rows == 0 {
-		r.empty = append(r.empty, source)
+	if census.Database != nil {
+		r.Unreadable += int64(len(census.Database.Hidden))
 	}
 	if census.Unknown > 0 {
 		r.Unknown = append(r.Unknown, census.Kinds)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 
@@ -30,6 +31,22 @@ func (f *retireFlags) takeKeys(args []string) (refs []string) {
 	return refs
 }
 
+// retiredSet is the output of `meridian key retire` for several keys.
+type retiredSet struct {
+	cli.KeySet
+	Statement *evidence `json:"statement,omitempty"` // missing if the command has stopped before the census
+}
+
+// reportSet prints the result of each key, and then the statement. all has the totals of the census.
+func reportSet(ctx context.Context, set *cli.KeySet, all *retirement) error {
+	return set.ReportWith(ctx, retiredSet{*set, all.Statement}, func(w io.Writer) {
+		if all.Statement != nil {
+			fmt.Fprintln(w)
+			all.Statement.write(w, all.censusSummary())
+		}
+	})
+}
+
 // retireSet retires several keys after one census. It deletes none unless all have passed every check.
 func retireSet(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlags, refs []string) error {
 	if f.version != "" {
@@ -43,7 +60,8 @@ func retireSet(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireF
 		return err
 	}
 	set.CheckComplete(ctx)
-	refuse := func() error { return clierr.Wrap(set.Report(ctx), "no key was retired: ") }
+	all := &retirement{}
+	refuse := func() error { return clierr.Wrap(reportSet(ctx, set, all), "no key was retired: ") }
 	each := make([]*retirement, len(set.Keys))
 	set.Each(ctx, func(i int, k *cli.SetKey) (err error) {
 		each[i], err = f.begin(ctx, k.Session, k.Key)
@@ -59,24 +77,32 @@ func retireSet(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireF
 	if set.Err() != nil {
 		return refuse()
 	}
-	all := &retirement{Census: f.census}
 	if !s.Explain {
-		if err := f.count(c, s.Printer, all, each...); err != nil {
+		if err := f.count(c, s.Printer, refs, all, each...); err != nil {
 			return err
 		}
-	}
-	set.Each(ctx, func(i int, _ *cli.SetKey) error { return each[i].checkNoCiphertext() })
-	if set.Err() != nil {
-		return refuse()
-	}
-	if err := f.checkUnneeded(all); err != nil {
-		return err
+		set.Each(ctx, func(i int, k *cli.SetKey) error {
+			k.Ciphertexts = each[i].Ciphertexts
+			if each[i].pendingUntil != "" {
+				return nil
+			}
+			return each[i].checkNoCiphertext()
+		})
+		if set.Err() != nil {
+			return refuse()
+		}
+		if err := f.checkUnneeded(all); err != nil {
+			return cmp.Or(s.Value(retiredSet{*set, all.Statement}, func(io.Writer) {}), err)
+		}
 	}
 	preview := append([]string{"  census", all.censusSummary()}, cli.DeletionFields(cli.DeletionTime(f.days))...)
 	if err := set.Confirm(&f.ConfirmFlags, "delete, in all regions,", preview...); err != nil {
 		return err
 	}
 	set.Each(ctx, func(i int, k *cli.SetKey) error {
+		if each[i].isLeftPending() {
+			return nil
+		}
 		if err := checkNotRotated(ctx, k.Session, each[i]); err != nil {
 			return err
 		}
@@ -86,18 +112,28 @@ func retireSet(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireF
 		return refuse()
 	}
 	set.Each(ctx, func(i int, k *cli.SetKey) error { return f.deleteFromSet(ctx, k, each[i]) })
-	err = set.Report(ctx)
+	err = reportSet(ctx, set, all)
 	if !s.Explain && !f.DryRun {
-		s.Warn("Census: %s. To cancel a deletion: meridian key undelete KEY", all.censusSummary())
+		s.Warn("To cancel a deletion: meridian key undelete KEY")
 		s.Warn(cli.BackupsOutlastDeletion)
 	}
 	return err
 }
 
+// isLeftPending reports whether the key was already pending deletion and still has ciphertexts, as those of a departed
+// tenant. Such a key is only reported.
+func (r *retirement) isLeftPending() bool { return r.pendingUntil != "" && r.Ciphertexts > 0 }
+
 // deleteFromSet schedules a key's deletion and records the result. An earlier deletion keeps its date. If it was a
 // global change, it is sent again, because it may not have reached every region. A key whose home is out of reach fails
 // only here, so that one run in each region retires a set with several homes.
 func (f *retireFlags) deleteFromSet(ctx context.Context, k *cli.SetKey, r *retirement) error {
+	if r.isLeftPending() {
+		k.DeleteAt = r.pendingUntil
+		k.Done = fmt.Sprintf("unchanged: already pending deletion on %s, and still needed by %s",
+			cliout.FormatDate(k.DeleteAt), cliout.FormatCount(uint64(r.Ciphertexts), "ciphertext", "ciphertexts"))
+		return nil
+	}
 	if k.Key.DeleteAt == "" && r.elsewhere != nil {
 		return r.elsewhere
 	}

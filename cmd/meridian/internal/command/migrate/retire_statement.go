@@ -16,7 +16,7 @@ func (r *retirement) previewLines(deleteAt string) (lines []string) {
 		lines = append(lines, "  versions", fmt.Sprintf("%d; retiring all of them deletes the key", len(r.versions)))
 	}
 	if !r.DryRun { // the statement of a dry run follows immediately, and has these
-		lines = append(lines, "  census", r.censusSummary(), "  files", strings.Join(r.Census, ", "))
+		lines = append(lines, "  census", r.censusSummary(), "  searched", strings.Join(r.Census, ", "))
 	}
 	lines = append(lines, "  to cancel", "meridian key undelete"+r.scopeFlag())
 	return append(lines, cli.DeletionFields(deleteAt)...)
@@ -39,7 +39,7 @@ func (r *retirement) statement(w io.Writer) {
 		outcome = "is not yet retired in all its regions"
 	case r.Destroyed:
 		outcome = "is retired"
-	case r.DryRun && r.deletesKey:
+	case r.DryRun && r.deletesKey && r.pendingUntil == "":
 		outcome = "would be retired"
 	case r.Unreadable > 0:
 		outcome = "was not found, but the census is incomplete"
@@ -56,9 +56,8 @@ func (r *retirement) statement(w io.Writer) {
 		created = ""
 		lastUse = ""
 	}
-	cliout.Fields(
-		w, "  version", cmp.Or(r.Version, "all"), "  created", created, "  checked", r.At, "  census", r.censusSummary(),
-		"  files", strings.Join(r.Census, ", "), "  last use", lastUse,
+	r.Statement.write(
+		w, r.censusSummary(), "  version", cmp.Or(r.Version, "all"), "  created", created, "  last use", lastUse,
 	)
 	if len(r.Regions) > 0 {
 		fmt.Fprintln(w)

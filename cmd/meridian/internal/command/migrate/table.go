@@ -30,6 +30,8 @@ type tableFlags struct {
 	constants []string // --context
 	vault     struct{ context, associatedData string }
 	spec      table.Spec
+	searches  bool     // the command can search the whole database
+	exclude   []string // --exclude
 }
 
 const dbUsage = "database `URL`: env://NAME or file://PATH to read it from, or the URL itself if it has no password"
@@ -73,6 +75,18 @@ func (f *tableFlags) addExternalTo(c *cobra.Command) {
 	cli.OnlyOnce(c, "source-key-column", "vault-context", "vault-associated-data")
 }
 
+// excludeAll is the pattern of --exclude that leaves only the named column.
+const excludeAll = "*"
+
+// addSearchTo declares the flag for commands that can search the whole database.
+func (f *tableFlags) addSearchTo(c *cobra.Command) {
+	f.searches = true
+	c.Flags().StringArrayVar(
+		&f.exclude, "exclude", nil,
+		"`PATTERN` for SCHEMA.TABLE or SCHEMA.TABLE.COLUMN that the search of a whole database leaves out (repeatable)",
+	)
+}
+
 // given reports whether --db is set.
 func (f *tableFlags) given() bool { return f.db != "" }
 
@@ -80,6 +94,9 @@ func (f *tableFlags) given() bool { return f.db != "" }
 func (f *tableFlags) check(c *cobra.Command) error {
 	if err := f.checkConflicts(c); err != nil || !f.given() {
 		return err
+	}
+	if f.isWholeDatabase() {
+		return f.checkWholeDatabase()
 	}
 	for _, n := range []struct{ name, value, is string }{
 		{"table", f.spec.Table, "is required: it names the table"},
@@ -125,7 +142,7 @@ func (f *tableFlags) completeSpec() (err error) {
 // checkConflicts rejects table flags without --db, and flags for other sources with --db.
 func (f *tableFlags) checkConflicts(c *cobra.Command) error {
 	if !f.given() {
-		for _, n := range f.recorded() {
+		for _, n := range append(f.recorded(), recordedFlag{flag: "exclude"}) {
 			if c.Flags().Changed(n.flag) {
 				return clierr.UsageError("--%s requires --db", n.flag)
 			}
@@ -162,8 +179,7 @@ func (f *tableFlags) args(c *cobra.Command, args []string) error {
 	return checkNoDirFlags(c)
 }
 
-// open connects to the database and inspects the table.
-func (f *tableFlags) open(ctx context.Context, p *cliout.Printer) (*table.Table, error) {
+func (f *tableFlags) parseSource() (*table.Source, error) {
 	text, err := databaseURL(f.db)
 	if err != nil {
 		return nil, err
@@ -171,6 +187,15 @@ func (f *tableFlags) open(ctx context.Context, p *cliout.Printer) (*table.Table,
 	source, err := table.ParseSource(text)
 	if err != nil {
 		return nil, clierr.UsageError("--db: %w", err)
+	}
+	return source, nil
+}
+
+// open connects to the database and inspects the table.
+func (f *tableFlags) open(ctx context.Context, p *cliout.Printer) (*table.Table, error) {
+	source, err := f.parseSource()
+	if err != nil {
+		return nil, err
 	}
 	t, err := table.Open(ctx, source, f.spec)
 	if err != nil {
@@ -255,22 +280,27 @@ func warnOfOtherRows(p *cliout.Printer, t *table.Table) {
 	}
 }
 
-func (f *tableFlags) describe() string {
-	text := "table " + f.spec.Table
-	if f.spec.Where != "" {
-		text += " where " + f.spec.Where
-	}
-	return text + " (only column " + f.spec.Blob + ")"
-}
-
-// count adds the table's rows to the census, including those of its history and its children.
+// count adds the rows of the table, or else of the whole database, to the census.
 func (f *tableFlags) count(c *cobra.Command, p *cliout.Printer, census *censusView) error {
 	ctx, stop := process.Interruptible(c.Context())
 	defer stop()
+	if f.isWholeDatabase() {
+		return f.searchDatabase(ctx, p, census, nil, false)
+	}
+	if len(f.exclude) > 0 {
+		return clierr.UsageError("--exclude needs a census of the whole database: omit --table, --key and --column")
+	}
+	_, err := f.countColumn(ctx, p, census)
+	return err
+}
+
+// countColumn adds the table's rows to the census, including those of its history and its children. It returns the
+// table, which it has closed.
+func (f *tableFlags) countColumn(ctx context.Context, p *cliout.Printer, census *censusView) (*table.Table, error) {
 	f.spec.ForCensus = true
 	t, err := f.open(ctx, p)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer t.Close()
 	if t.IsVersioned() {
@@ -280,7 +310,7 @@ func (f *tableFlags) count(c *cobra.Command, p *cliout.Printer, census *censusVi
 		p.Warn("The rows of the tables that inherit from it are counted too: %s.", strings.Join(children, ", "))
 	}
 	census.Prefix = "table " + f.spec.Table + ": "
-	return tableError(census.Add(ctx, tableRows{ctx, t}))
+	return t, tableError(census.Add(ctx, tableRows{ctx, t}))
 }
 
 // tableRows adapts a table to a read-only [rowfile.Format] whose errors carry exit codes.

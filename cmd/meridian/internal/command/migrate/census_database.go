@@ -1,0 +1,198 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"meridian/cluster/migrate/table"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+)
+
+// databaseView is the part of a census that only a whole database has.
+type databaseView struct {
+	table.Coverage
+	Found []foundColumn `json:"found"`
+}
+
+// foundColumn is a column with ciphertexts.
+type foundColumn struct {
+	Column string `json:"column"`
+	Blobs  int64  `json:"blobs"`
+	Plan   string `json:"plan"` // the command that plans its move, or a comment
+}
+
+// isWholeDatabase reports whether the flags name a database, but no table.
+func (f *tableFlags) isWholeDatabase() bool { return f.searches && f.given() && f.spec.Table == "" }
+
+// checkWholeDatabase rejects the flags that describe a table.
+func (f *tableFlags) checkWholeDatabase() error {
+	for _, n := range f.recorded() {
+		if n.value != "" {
+			return clierr.UsageError("--%s needs --table; omit both to search the whole database", n.flag)
+		}
+	}
+	return nil
+}
+
+// searchDatabase adds the ciphertexts of all columns to the census, except the column of named, which may be nil.
+// With needsAll, it reads nothing if the catalog already shows that a place cannot be read.
+func (f *tableFlags) searchDatabase(
+	ctx context.Context, p *cliout.Printer, census *censusView, named *table.Table, needsAll bool,
+) error {
+	source, err := f.parseSource()
+	if err != nil {
+		return err
+	}
+	search, err := table.OpenSearch(ctx, source, f.exclude, named)
+	if errors.Is(err, table.ErrPattern) {
+		return clierr.UsageError("--exclude: %w", err)
+	}
+	if err != nil {
+		return tableError(err)
+	}
+	defer search.Close()
+	census.Database = &databaseView{}
+	if needsAll && len(search.Hidden) > 0 {
+		search.Tables = nil
+	} else {
+		p.Warn("Searching %s: %s in %s. A change of a table's schema must wait while that table is read.",
+			search.Database, formatSize(search.Bytes), formatTables(len(search.Tables)))
+	}
+	stop := showSearchProgress(p, search)
+	err = search.Run(ctx, f.newVisitor(ctx, census))
+	stop()
+	census.Finish()
+	census.Database.Coverage = search.Coverage
+	return tableError(err)
+}
+
+// newVisitor returns a visitor that counts the ciphertexts of each value, and lists the columns that have any.
+func (f *tableFlags) newVisitor(ctx context.Context, census *censusView) table.Visitor {
+	var current *table.SearchedTable
+	var names []string // of the current table's columns
+	found := &census.Database.Found
+	return func(t *table.SearchedTable, column int, value []byte, rowName func() string) error {
+		if t != current {
+			current = t
+			names = names[:0]
+			for _, name := range t.Columns {
+				names = append(names, t.Name+"."+name)
+			}
+		}
+		blobs, err := census.AddValue(ctx, names[column], value, rowName)
+		if blobs == 0 {
+			return err
+		}
+		for i, c := range slices.Backward(*found) {
+			if c.Column == names[column] {
+				(*found)[i].Blobs += blobs
+				return err
+			}
+		}
+		*found = append(*found, foundColumn{names[column], blobs, f.planCommand(t, t.Columns[column])})
+		return err
+	}
+}
+
+// planCommand returns the command that plans the move of a column, without the regions and the encryption context.
+func (f *tableFlags) planCommand(t *table.SearchedTable, column string) string {
+	if t.IsView {
+		return "# " + t.Name + " is a materialized view: refresh it after its tables have moved"
+	}
+	command := shellWords(
+		"meridian", "migrate", "plan", "--db", f.db, "--table", t.Spec.Table, "--key", cmp.Or(t.Spec.Key, "COLUMNS"),
+		"--column", column,
+	)
+	if t.Spec.Key == "" {
+		command += "  # no primary key: name the columns of a unique index"
+	}
+	return command
+}
+
+func shellWords(words ...string) string {
+	quoted := make([]string, len(words))
+	for i, word := range words {
+		quoted[i] = cliout.ShellQuote(word)
+	}
+	return strings.Join(quoted, " ")
+}
+
+// showSearchProgress shows a spinner until stop is called. Without a terminal, it prints a line periodically.
+func showSearchProgress(p *cliout.Printer, search *table.Search) (stop func()) {
+	if p.Quiet || p.NoProgress {
+		return func() {}
+	}
+	var bar *cliout.RowBar
+	if cliout.IsTerminal(p.Err) {
+		bar = cliout.StartBar(p, "searching", 0)
+	}
+	next := time.Now().Add(progressInterval)
+	search.OnProgress = func(i int) {
+		t := search.Tables[i]
+		line := cliout.Printable(fmt.Sprintf("table %d of %d, %s: %s", i+1, len(search.Tables), t.Name, formatRows(t.Rows)))
+		bar.Update(0, line)
+		if bar == nil && time.Now().After(next) {
+			next = time.Now().Add(progressInterval)
+			fmt.Fprintln(p.Err, line)
+		}
+	}
+	return bar.Stop
+}
+
+func formatTables(n int) string { return cliout.FormatCount(uint64(n), "table", "tables") }
+
+func formatSize(bytes int64) string {
+	if bytes < 0 {
+		return "an unknown size"
+	}
+	return formatNumber(max(bytes>>20, 1)) + " MiB"
+}
+
+// write prints what a census of the database has read, and the commands for the columns with ciphertexts.
+func (v *databaseView) write(w io.Writer) {
+	fmt.Fprintf(w, "Searched %s.\n", describeTables(v.Tables))
+	if len(v.Excluded) > 0 {
+		fmt.Fprintln(w, "Excluded:", cliout.Printable(strings.Join(v.Excluded, ", ")))
+	}
+	if len(v.Found) > 0 {
+		fmt.Fprintln(w, "To plan a move, add --from, --to and the flags for the encryption context:")
+	}
+	for _, c := range v.Found {
+		fmt.Fprintln(w, " ", cliout.Printable(c.Plan))
+	}
+}
+
+func describeTables(tables []*table.SearchedTable) string {
+	var rows int64
+	for _, t := range tables {
+		rows += t.Rows
+	}
+	return formatRows(rows) + " in " + formatTables(len(tables))
+}
+
+// describeHidden lists the places that cannot be read, and then the grants that help. If no grant helps with some, it
+// ends with advice.
+func describeHidden(hidden []table.HiddenPlace, advice string) string {
+	var places, grants []string
+	for _, h := range hidden {
+		places = append(places, "  "+cliout.Printable(h.Name+": "+h.Reason))
+		if h.Grant != "" {
+			grants = append(grants, "  "+cliout.Printable(h.Grant))
+		}
+	}
+	lines := places
+	if len(grants) > 0 {
+		lines = slices.Concat(lines, []string{"To search them, have the database's owner run:"}, slices.Compact(slices.Clone(grants)))
+	}
+	if len(grants) < len(places) && advice != "" {
+		lines = append(lines, advice)
+	}
+	return strings.Join(lines, "\n")
+}
