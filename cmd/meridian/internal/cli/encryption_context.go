@@ -69,8 +69,9 @@ func CheckNewContext(flag *pflag.Flag) error {
 // describeAmbiguity returns the text for ambiguityAnnotation, or "" if text is clearly one NAME=VALUE pair.
 func describeAmbiguity(flag, text string) string {
 	pairs := splitAtCommas(text)
+	name, _, hasValue := strings.Cut(text, "=")
 	switch {
-	case strings.HasPrefix(strings.TrimSpace(strings.TrimPrefix(text, "\ufeff")), "{") && strings.Contains(text, "="):
+	case hasValue && strings.ContainsAny(name, `{"`):
 		return fmt.Sprintf(`--%s is not valid JSON. Write it like {"NAME":"VALUE"}, or repeat the flag for each pair`, flag)
 	case strings.ContainsAny(text, "\r\n"):
 		return fmt.Sprintf("--%s has a line break or a carriage return. Remove it, and repeat the flag for each pair. "+
@@ -87,7 +88,7 @@ func describeAmbiguity(flag, text string) string {
 
 // QuoteContextPair returns NAME=VALUE as a word for a shell, in JSON if CheckNewContext would reject it otherwise.
 func QuoteContextPair(pair string) string {
-	if len(splitAtCommas(pair)) == 1 && !strings.ContainsAny(pair, "{\r\n") {
+	if len(splitAtCommas(pair)) == 1 && !strings.ContainsAny(pair, "{\"\r\n") {
 		return cliout.ShellQuote(pair)
 	}
 	name, value, _ := strings.Cut(pair, "=")

@@ -140,7 +140,7 @@ func TestTableFinishesARotation(t *testing.T) {
 		if rest := m.finish(m.command("run", "rest", mapping...), clierr.ExitOK); left == 0 || rest.Moved != left {
 			t.Errorf("the run has counted %d outdated rows, and the next one has moved %d", left, rest.Moved)
 		}
-		if out := m.retire(clierr.ExitOK, "--yes --reason test"); !strings.Contains(out, "only column wrapped") {
+		if out := m.retire(clierr.ExitOK, "--yes --reason test"); !strings.Contains(out, "(column wrapped)") {
 			t.Errorf("the statement does not name the column: %s", out)
 		}
 		app.checkPlaintexts(region)

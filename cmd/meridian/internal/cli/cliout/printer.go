@@ -41,6 +41,9 @@ func (f *PrinterFlags) Check(c *cobra.Command) error {
 	case "table", "json", "yaml", "jsonl":
 		return nil
 	}
+	if strings.Contains(c.Use, "PLAINTEXT") && !strings.Contains(f.Format, ".") { // it may be a plaintext that begins with -o
+		return clierr.UsageError("--output: expected table, json, yaml or jsonl. To write to a file, use --out FILE")
+	}
 	text := fmt.Sprintf("--output %q: expected table, json, yaml or jsonl", f.Format)
 	file := "FILE"
 	if strings.ContainsAny(f.Format, "./-") {

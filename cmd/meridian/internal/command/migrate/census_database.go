@@ -177,22 +177,22 @@ func describeTables(tables []*table.SearchedTable) string {
 	return formatRows(rows) + " in " + formatTables(len(tables))
 }
 
-// describeHidden lists the places that cannot be read, and then the grants that help. If no grant helps with some, it
-// ends with advice.
+// describeHidden lists the places that cannot be read, and the grants that help. It adds advice if no grant helps with
+// some.
 func describeHidden(hidden []table.HiddenPlace, advice string) string {
 	var places, grants []string
 	for _, h := range hidden {
-		places = append(places, "  "+cliout.Printable(h.Name+": "+h.Reason))
+		places = append(places, h.Name+" ("+h.Reason+")")
 		if h.Grant != "" {
-			grants = append(grants, "  "+cliout.Printable(h.Grant))
+			grants = append(grants, h.Grant)
 		}
 	}
-	lines := places
-	if len(grants) > 0 {
-		lines = slices.Concat(lines, []string{"To search them, have the database's owner run:"}, slices.Compact(slices.Clone(grants)))
-	}
+	text := strings.Join(places, ", ")
 	if len(grants) < len(places) && advice != "" {
-		lines = append(lines, advice)
+		text += ". " + advice
 	}
-	return strings.Join(lines, "\n")
+	if len(grants) > 0 {
+		text += ". To search them, have the database's owner run: " + strings.Join(slices.Compact(grants), " ")
+	}
+	return text
 }

@@ -118,8 +118,8 @@ func (f *retireFlags) checkUnneeded(r *retirement) error {
 	switch hidden := r.Statement.hidden(); {
 	case len(hidden) > 0 && !f.unreadable:
 		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"these places of the database cannot be read, so they might still need %s:\n%s", subject, describeHidden(hidden,
-				"Where no GRANT helps, pass --allow-unreadable, but only if you know that those places do not need it."),
+			"these places of the database cannot be read, so they might still need %s: %s", subject, describeHidden(hidden,
+				"Where no GRANT helps, pass --allow-unreadable, but only if you know that those places do not need it"),
 		))
 	case len(r.empty) > 0: // for example, a pattern that matches no file
 		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
