@@ -42,6 +42,7 @@ create_table() {
   sql -c "CREATE DATABASE \"$1\""
   export APPLICATION_DB=${APPLICATION_DB/\/postgres\?//$1?}
   sql -c 'CREATE TABLE data_keys (id int PRIMARY KEY, wrapped_key text, expected text)' \
+    -c "CREATE TABLE notes AS SELECT repeat('An ordinary text. ', 20) AS body" \
     -c "CREATE SEQUENCE added_rows START $((FIRST_ROWS + 1))"
   for index in "${!aliases[@]}"; do
     sql -c "SELECT json_build_object('id', id::text, 'plaintext', key, 'expected', key,
@@ -57,7 +58,8 @@ create_table() {
 
 # create_database_user NAME creates a user with only the permissions of the page, and exports its URL as DB.
 create_database_user() {
-  sql -c "CREATE ROLE $1 LOGIN" -c "GRANT SELECT, UPDATE (wrapped_key) ON data_keys TO $1"
+  sql -c "CREATE ROLE $1 LOGIN" -c "GRANT SELECT, UPDATE (wrapped_key) ON data_keys TO $1" \
+    -c "GRANT SELECT ON ALL TABLES IN SCHEMA public TO $1"
   export DB=${APPLICATION_DB/meridian@/$1@}
 }
 

@@ -42,15 +42,25 @@ func (a *accessChange) takeBack(ctx context.Context, s *cli.Session, current use
 	}
 	var changed []generatedPolicy
 	var documents []string
+	var unwritable error
 	for _, p := range []generatedPolicy{current.own, current.added} {
 		if rest := p.active().without(removed); len(rest) < len(p.active()) {
+			if err := p.checkWritable(); err != nil { // the other policy can still be reduced
+				unwritable = err
+				a.missed = fmt.Errorf("access remains, because policy %s is attached to another user or was edited. "+
+					"To end it, detach that policy from user %s", p.name, a.user.Name)
+				continue
+			}
 			document, err := rest.document()
-			if err := cmp.Or(p.checkWritable(), err); err != nil {
+			if err != nil {
 				return err
 			}
 			changed = append(changed, p)
 			documents = append(documents, document)
 		}
+	}
+	if len(changed) == 0 {
+		return unwritable
 	}
 	if err := checkHome(ctx, &s.Client, "user "+a.user.Name, a.user.Pairing); err != nil {
 		return a.withOutageAdvice(err)
