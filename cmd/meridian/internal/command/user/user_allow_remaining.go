@@ -30,6 +30,9 @@ func (a *accessChange) checkOtherPolicies(ctx context.Context, s *cli.Session, c
 	}
 	var granting []string
 	for _, k := range slices.Concat(a.keys, a.taggedKeysWithPolicy(ctx, s)) {
+		if a.adopter.KeyARN(k) == "" { // the key does not exist, so no wildcard opens it
+			continue
+		}
 		policies := attached
 		switch p, err := a.fetchKeyPolicy(ctx, s, k); {
 		case cli.IsPermissionDenied(err):
