@@ -86,7 +86,7 @@ func (s *Scheduler) measureBackup(ctx context.Context) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	defer stream.Close()
+	defer func() { _ = stream.Close() }() // it is only read
 	return io.Copy(progressWriter{s}, stream)
 }
 

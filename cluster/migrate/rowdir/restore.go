@@ -46,7 +46,7 @@ func (f *Dir) restore(c undo.Change, dry bool) (undo.RowState, error) {
 	var info fs.FileInfo
 	l, err := locate(f.root, c.Key)
 	if err == nil {
-		defer l.dir.Close()
+		defer func() { _ = l.dir.Close() }() // closing a directory writes nothing
 		info, err = l.lstat()
 	}
 	if isGone(err) {

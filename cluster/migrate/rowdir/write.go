@@ -93,7 +93,7 @@ func (f *Dir) replace(c undo.Change, info fs.FileInfo) (*rowfile.RowError, error
 	if err != nil {
 		return splitWriteError(c.Key, err)
 	}
-	defer l.dir.Close()
+	defer func() { _ = l.dir.Close() }() // closing a directory writes nothing
 	return f.replaceAt(l, c, info)
 }
 
@@ -183,7 +183,7 @@ func (f *Dir) put(at string, content []byte, mode fs.FileMode, modTime time.Time
 	if err != nil {
 		return err
 	}
-	defer l.dir.Close()
+	defer func() { _ = l.dir.Close() }() // closing a directory writes nothing
 	temp, err := f.writeTemp(l, content, modTime, func(file *os.File) error { return f.copyAttributes(file, at, mode) })
 	if err == nil {
 		f.markDirty(at)

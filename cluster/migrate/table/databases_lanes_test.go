@@ -125,7 +125,11 @@ func TestLanesCountTheConnectionsOfOtherUsers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer conn.Close()
+		t.Cleanup(func() {
+			if err := conn.Close(); err != nil {
+				t.Error(err)
+			}
+		})
 	}
 	if peak := swapFromAfar(t, user, "crowded"); peak != 1 {
 		t.Errorf("%d transactions overlapped, want 1", peak)

@@ -71,7 +71,7 @@ func (p *pooler) connect(database string) *pgx.Conn {
 // totalWait returns PgBouncer's sum of the microseconds that clients have waited for a connection of the pool.
 func (p *pooler) totalWait() int64 {
 	console := p.connect("pgbouncer")
-	defer console.Close(p.m.t.Context())
+	defer func() { p.m.server.must(console.Close(p.m.t.Context())) }()
 	rows, err := console.Query(p.m.t.Context(), "SHOW STATS")
 	p.m.server.must(err)
 	stats, err := pgx.CollectRows(rows, pgx.RowToMap)
@@ -99,12 +99,14 @@ func (p *pooler) startApplication(size int) (stop func()) {
 	for _, conn := range conns[1:] {
 		group.Go(func() {
 			ctx := context.WithoutCancel(running)
-			defer conn.Close(ctx)
 			for running.Err() == nil {
 				if _, err := conn.Exec(ctx, "SELECT pg_sleep(0.02); COMMIT; BEGIN"); err != nil {
 					t.Errorf("the application failed: %v", err)
 					return
 				}
+			}
+			if err := conn.Close(ctx); err != nil {
+				t.Error(err)
 			}
 		})
 	}
