@@ -169,6 +169,21 @@ func BlobBytes(region string, plaintext int) int {
 	return blobFixedBytes + len(region) + blobIDsBytes + Overhead + plaintext
 }
 
+func (h Header) appendTo(dst []byte) []byte {
+	flags := byte(0)
+	if h.Text {
+		flags = flagText
+	}
+	dst = append(dst, blobFormat, byte(h.Algorithm), flags, byte(len(h.Region)))
+	dst = append(dst, h.Region...)
+	dst = append(dst, h.KeyID[:]...)
+	return append(dst, h.VersionID[:]...)
+}
+
+// EmptyBlob returns a blob that has this header, but does not decrypt. It stands for a blob of which only the header
+// was read.
+func (h Header) EmptyBlob() []byte { return append(h.appendTo(nil), make([]byte, Overhead+1)...) }
+
 // SealBlob encrypts plaintext with the cipher x under the encryption context c, and appends the complete blob to dst.
 // The spare capacity of dst must not overlap plaintext.
 //
@@ -189,14 +204,7 @@ func SealBlob(dst []byte, x Cipher, h Header, c Context, plaintext []byte) ([]by
 	defer w.release()
 	header := size - Overhead - len(plaintext)
 	w.aad = appendBlobDomain(w.aad, header)
-	flags := byte(0)
-	if h.Text {
-		flags = flagText
-	}
-	w.aad = append(w.aad, blobFormat, byte(h.Algorithm), flags, byte(len(h.Region)))
-	w.aad = append(w.aad, h.Region...)
-	w.aad = append(w.aad, h.KeyID[:]...)
-	w.aad = append(w.aad, h.VersionID[:]...)
+	w.aad = h.appendTo(w.aad)
 	w.aad = c.appendTo(w.aad)
 
 	// Write the header last, like the nonce in subkey.seal, so that GCM detects a forbidden overlap before anything is

@@ -19,7 +19,14 @@ type Form struct {
 	lineEnd        string
 	width          int // length of every line but the last; 0 for a single line
 	encoding       textEncoding
+	escape         Escape // zero if the text has none
 }
+
+// Escape is a way to write a character in a JSON string.
+type Escape struct{ Plain, Sequence string }
+
+// JSONEscapes lists how the JSON encoders of PHP, .NET and Gson write characters of Base64.
+var JSONEscapes = [...]Escape{{"/", `\/`}, {"+", `\u002B`}, {"=", `\u003d`}}
 
 // textEncoding is the encoding of a ciphertext's bytes. The Base64 variants come first, and comparisons rely on that
 // order.
@@ -77,7 +84,7 @@ func (f *Form) parse(text, buf []byte) ([]byte, error) {
 	at := bytes.Index(text, digits)
 	f.prefix = string(text[:at])
 	f.suffix = string(text[at+len(digits):])
-	digits, ok := f.joinLines(digits)
+	digits, ok := f.joinLines(f.unescape(digits))
 	switch {
 	case !ok:
 		return nil, ErrForm
@@ -87,6 +94,18 @@ func (f *Form) parse(text, buf []byte) ([]byte, error) {
 		return bytes.Clone(digits), nil // too long for buf
 	}
 	return f.parseBase64(digits, buf)
+}
+
+// unescape removes an escape that text uses for every occurrence of its character, and records it in f.
+func (f *Form) unescape(text []byte) []byte {
+	for _, e := range JSONEscapes {
+		sequence := []byte(e.Sequence)
+		if bytes.Contains(text, sequence) && !bytes.Contains(bytes.ReplaceAll(text, sequence, nil), []byte(e.Plain)) {
+			f.escape = e
+			return bytes.ReplaceAll(text, sequence, []byte(e.Plain))
+		}
+	}
+	return text
 }
 
 // hexPrefix returns the marker at the start of text that declares it hexadecimal, and the closing marker that belongs
@@ -215,6 +234,11 @@ func (f *Form) Append(dst, blob []byte) []byte {
 		text := *f
 		text.bom = ""
 		return f.bom.append(dst, text.Append(nil, blob))
+	}
+	if f.escape.Plain != "" {
+		plain := *f
+		plain.escape = Escape{}
+		return append(dst, bytes.ReplaceAll(plain.Append(nil, blob), []byte(f.escape.Plain), []byte(f.escape.Sequence))...)
 	}
 	digits := f.encode(blob)
 	dst = append(dst, f.prefix...)

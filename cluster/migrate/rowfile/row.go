@@ -25,6 +25,8 @@ type Row struct {
 	Err       *RowError // set if the row is invalid; it is then not moved
 	// InputRow is the value of the input_row column when reading an output, or 0.
 	InputRow int64
+	// Outer describes the value of a table that the blob is a part of. It is zero if the blob is the whole value.
+	Outer OuterValue
 	// Column decides the Base64 variant of the new blob. It is nil if the row holds no encoded blob.
 	Column *blobtext.Column
 
@@ -36,6 +38,9 @@ type Row struct {
 	value  []byte // the content of the ciphertext's field or column
 	Source any    // private data that the format needs to write the row
 }
+
+// OuterValue has the length of a value in characters, with and without the ciphertext inside it.
+type OuterValue struct{ Length, Rest int64 }
 
 // MemoryBytes returns the approximate memory that the row holds.
 func (r *Row) MemoryBytes() int64 { return int64(r.size + len(r.Blob) + 512) }

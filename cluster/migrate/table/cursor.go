@@ -63,6 +63,9 @@ func (t *Table) readPage(ctx context.Context) error {
 	if t.pageRows == 0 {
 		t.pageRows = first
 	}
+	if size := t.documentBytes.Load(); size > 0 {
+		t.pageRows = min(t.pageRows, int(max(maxPartBytes/size, 1)))
+	}
 	maxWindow := windowPages * first
 	started := time.Now()
 	p, err := retry(ctx, t.db, t.policyWithTries(readTries), func(ctx context.Context) (page, error) {
@@ -85,6 +88,11 @@ func (t *Table) readPage(ctx context.Context) error {
 	if p.last != nil && t.after != nil && *p.last == *t.after {
 		return errors.New("the database returned the same row twice; check that the condition can be combined with AND")
 	}
+	var total int64
+	for i := range p.records {
+		total += p.records[i].outer
+	}
+	t.noteDocuments(total, len(p.records))
 	t.page = p.records
 	t.after = p.last
 	t.ended = p.last == nil

@@ -39,6 +39,8 @@ type pageRequest struct {
 	rows  int     // the most rows to return
 	// window, if not 0, is the most rows to examine, whether or not they meet the condition.
 	window int
+	// onlyKeys makes all other columns NULL.
+	onlyKeys bool
 }
 
 // page holds all rows of a range of keys that meet the condition.
@@ -63,19 +65,23 @@ type change struct {
 	to string // the target key that the row named when it was read
 	// withheld means that the row is only locked and read back, because an earlier attempt has altered it.
 	withheld bool
+	outer    int64 // see [record]
 }
 
 // record is a row as read from the database.
 type record struct {
-	key      string
-	size     int64  // of the blob column in bytes; -1 for NULL
-	blob     []byte // the column's raw content; empty if larger than maxColumnBytes
-	context  textValue
-	to       textValue
-	source   textValue   // the source key
-	entries  []textValue // as in [Spec.Entries]
-	meets    bool        // the row meets the condition
-	keyIndex int         // index of the key by which find found it
+	key     string
+	size    int64  // of the blob column in bytes; -1 for NULL
+	blob    []byte // the column's raw content; empty if larger than maxColumnBytes
+	context textValue
+	to      textValue
+	source  textValue   // the source key
+	entries []textValue // as in [Spec.Entries]
+	meets   bool        // the row meets the condition
+	// With [Spec.Extract], outer is the length of the whole column in characters, and rest its length without the blob.
+	outer, rest int64
+	isMalformed bool // see errMalformed
+	keyIndex    int  // index of the key by which find found it
 }
 
 // textValue is the content of a text column.
@@ -158,6 +164,8 @@ type layout struct {
 	// flushDelay is how long after a commit the server may still lose it in a crash.
 	flushDelay time.Duration
 	children   []string // the tables that inherit from this one, directly or not
+	// needsExtract is true if the ciphertext column is JSON or an array, and there is no [Spec.Extract].
+	needsExtract bool
 	// overwrites, if not nil, says which other columns a write would change, and which privilege prevents that.
 	overwrites error
 }

@@ -294,8 +294,8 @@ func (t *Table) plans(tb testing.TB, key string) []planned {
 		}
 		all = append(all, planned{text, args})
 	}
-	add(db.pageQuery(nil, nil, 100))
-	add(db.pageQuery(&key, nil, 100))
+	add(db.pageQuery(pageRequest{rows: 100}, nil))
+	add(db.pageQuery(pageRequest{after: &key, rows: 100}, nil))
 	// These two statements need checking only on PostgreSQL. On MySQL they name the index to use.
 	if p, ok := db.dialect.(*postgres); ok {
 		add(p.findQuery([]string{key}, true))

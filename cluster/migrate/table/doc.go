@@ -20,6 +20,8 @@
 // A run does not move a row that is inserted before its current position. A second run finds such rows, and leaves the
 // rows of the first run unchanged.
 //
+// With [Spec.Extract], the ciphertext is only a part of its column, and a write changes only that part.
+//
 // A [Search] reads a whole database for a census. It needs no key, and no column to be named.
 //
 // This is the only package that uses SQL or imports the database drivers.

@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -31,6 +32,7 @@ type inspector interface {
 type syntax struct {
 	quote              byte
 	texts, bytes, json string
+	documents          string // json, and the arrays of texts
 	scalars            string // the other types that can be the value of a context entry
 	blobs              string // texts and bytes, worded for an error message
 }
@@ -76,7 +78,7 @@ func (d *sqlDatabase) inspect(ctx context.Context) (layout, error) {
 	if err := d.inspectKey(ctx, columns); err != nil {
 		return layout{}, err
 	}
-	if err := d.inspectBlob(columns); err != nil {
+	if err := d.inspectBlob(ctx, columns); err != nil {
 		return layout{}, err
 	}
 	if err := d.inspectTexts(ctx, columns); err != nil {
@@ -132,26 +134,35 @@ func (d *sqlDatabase) inspectKey(ctx context.Context, columns map[string]column)
 }
 
 // inspectBlob checks the ciphertext column, and selects it.
-func (d *sqlDatabase) inspectBlob(columns map[string]column) error {
+func (d *sqlDatabase) inspectBlob(ctx context.Context, columns map[string]column) error {
 	types := d.syntax()
 	blob, ok := columns[d.spec.Blob]
+	d.outer = blob
+	d.maxBlobLen = blob.maxLen
+	d.blob = quoteName(blob.name, types.quote)
 	switch {
 	case !ok:
 		return noColumnError(d.spec.Blob, columns)
 	case blob.generated:
 		return fmt.Errorf("%w: column %q is generated, and cannot be written", ErrUnsupported, blob.name)
+	case d.spec.Extract != "" && !d.spec.ForCensus: // the rest of a value may need other keys
+		return d.inspectExtract(ctx, blob)
 	case slices.Contains(strings.Fields(types.texts), blob.kind):
 		d.blobKind = kindText
 	case slices.Contains(strings.Fields(types.bytes), blob.kind):
 		d.blobKind = kindBytes
-	case d.spec.ForCensus && slices.Contains(strings.Fields(types.json), blob.kind):
+	case d.isDocument(blob) && (d.spec.ForCensus || d.spec.ForPlan):
 		d.blobKind = kindText
+		d.needsExtract = !d.spec.ForCensus
 		blob.sql = d.asText(blob)
+	case d.isDocument(blob):
+		return fmt.Errorf(
+			"%w: column %q is of type %s; want %s. For a ciphertext inside it, meridian migrate plan prints the flag --extract",
+			ErrUnsupported, blob.name, blob.kind, types.blobs,
+		)
 	default:
 		return fmt.Errorf("%w: column %q is of type %s; want %s", ErrUnsupported, blob.name, blob.kind, types.blobs)
 	}
-	d.maxBlobLen = blob.maxLen
-	d.blob = quoteName(blob.name, types.quote)
 	d.columns = []string{blob.sql}
 	return nil
 }
@@ -160,16 +171,16 @@ func (d *sqlDatabase) inspectBlob(columns map[string]column) error {
 func (d *sqlDatabase) inspectTexts(ctx context.Context, columns map[string]column) error {
 	types := d.syntax()
 	type wanted struct {
-		name, types string
-		asBytes     bool
+		name, types        string
+		isContext, asBytes bool
 	}
 	all := []wanted{
-		{name: d.spec.Context, types: types.json + " " + types.texts},
+		{name: d.spec.Context, types: types.json + " " + types.texts, isContext: true},
 		{name: d.spec.To, types: types.texts},
 		{name: d.spec.SourceKey, types: types.texts},
 	}
 	for _, e := range d.spec.Entries {
-		all = append(all, wanted{name: e.Column, types: types.texts + " " + types.scalars, asBytes: e.Base64})
+		all = append(all, wanted{name: e.Column, types: types.texts + " " + types.scalars, isContext: true, asBytes: e.Base64})
 	}
 	for _, w := range all {
 		c, exists := columns[w.name]
@@ -178,10 +189,15 @@ func (d *sqlDatabase) inspectTexts(ctx context.Context, columns map[string]colum
 		case w.name == "":
 		case exists && slices.Contains(want, c.kind):
 			d.columns = append(d.columns, d.asText(c))
-		case w.asBytes:
-			if err := d.selectBytes(ctx, cmp.Or(c.sql, w.name)); err != nil {
+		case w.asBytes, w.isContext && !exists && !columnName.MatchString(w.name):
+			expression, err := d.checkExpression(ctx, cmp.Or(c.sql, w.name))
+			if err != nil {
 				return err
 			}
+			if expression.kind == "" || !w.asBytes {
+				expression.sql = d.asText(expression)
+			}
+			d.columns = append(d.columns, expression.sql)
 		case !exists:
 			return noColumnError(w.name, columns)
 		default:
@@ -193,8 +209,12 @@ func (d *sqlDatabase) inspectTexts(ctx context.Context, columns map[string]colum
 	return nil
 }
 
-// selectBytes selects an SQL expression. A binary value is read as it is, and any other value as text.
-func (d *sqlDatabase) selectBytes(ctx context.Context, expression string) error {
+// columnName matches a text that is meant as a column, so that a misspelled one is not reported as a bad expression.
+var columnName = regexp.MustCompile(`^[\pL\pN_ -]*$`)
+
+// checkExpression checks an SQL expression, and returns it as a column. That has a kind only if it is binary.
+func (d *sqlDatabase) checkExpression(ctx context.Context, expression string) (column, error) {
+	d.hasExpressions = true
 	c := column{sql: "(\n" + expression + "\n)"} // on its own lines, because it may end in a comment
 	var types []*sql.ColumnType
 	err := d.transact(ctx, modeRead, func(tx *sql.Tx) error {
@@ -207,17 +227,16 @@ func (d *sqlDatabase) selectBytes(ctx context.Context, expression string) error 
 	})
 	switch {
 	case err != nil && (d.classify(err).isTransient() || errors.Is(err, context.Canceled)):
-		return err
+		return c, err
 	case err != nil:
-		return fmt.Errorf("%w: %q is neither a column nor a valid expression: %w", ErrUnsupported, expression, err)
+		return c, fmt.Errorf("%w: %q is neither a column nor a valid expression: %w", ErrUnsupported, expression, err)
 	case len(types) != 1:
-		return fmt.Errorf("%w: %q is not a single value", ErrUnsupported, expression)
-	case slices.Contains(strings.Fields(d.syntax().bytes), strings.ToLower(types[0].DatabaseTypeName())):
-		d.columns = append(d.columns, c.sql)
-	default:
-		d.columns = append(d.columns, d.asText(c))
+		return c, fmt.Errorf("%w: %q is not a single value", ErrUnsupported, expression)
 	}
-	return nil
+	if kind := strings.ToLower(types[0].DatabaseTypeName()); slices.Contains(strings.Fields(d.syntax().bytes), kind) {
+		c.kind = kind
+	}
+	return c, nil
 }
 
 // checkReadable uses EXPLAIN to check that the condition is valid and that the user may run the query for the first
@@ -233,7 +252,7 @@ func (d *sqlDatabase) checkReadable(ctx context.Context) error {
 				return err
 			}
 		}
-		first, _, err := d.pageQuery(nil, nil, 1)
+		first, _, err := d.pageQuery(pageRequest{rows: 1}, nil)
 		if err != nil {
 			return err
 		}

@@ -64,15 +64,27 @@ func (t *Table) partSize(mode txMode) int {
 	}
 }
 
-// inParts divides items into parts, and returns the joined results.
+// divide returns parts that have at most so many rows, and at most maxPartBytes unless they have only one.
+func divide[Item any](items []Item, rows int, bytes func(Item) int64) (parts [][]Item) {
+	for len(items) > 0 {
+		n := 1
+		for size := bytes(items[0]); n < min(rows, len(items)) && size+bytes(items[n]) <= maxPartBytes; n++ {
+			size += bytes(items[n])
+		}
+		parts = append(parts, items[:n:n])
+		items = items[n:]
+	}
+	return parts
+}
+
+// inParts processes the parts, and returns the joined results.
 //
 // With several lanes, each part gets one attempt with quickly. The parts that fail are passed to patiently, one at a
 // time, which retries and isolates rows. With one lane, all parts go there.
 func inParts[Item, Result any](
-	ctx context.Context, t *Table, mode txMode, items []Item,
+	ctx context.Context, t *Table, mode txMode, parts [][]Item,
 	quickly, patiently func(context.Context, []Item) ([]Result, error),
 ) ([]Result, error) {
-	parts := slices.Collect(slices.Chunk(items, t.partSize(mode)))
 	results := make([][]Result, len(parts))
 	if count := t.laneCount(mode); count > 1 && len(parts) > 1 {
 		var running sync.WaitGroup

@@ -228,6 +228,9 @@ func (m *mySQL) update(ctx context.Context, tx *sql.Tx, changes []change, dry bo
 		if err != nil {
 			return err
 		}
+		if m.expression != "" {
+			s.value = m.splice(s.value)
+		}
 		query := fmt.Sprintf("UPDATE %s SET t.%s = %s%s WHERE %s", m.byKey, m.blob, s.value, m.keep, s.where)
 		if dry {
 			return explain(ctx, tx, query, s.args...)
@@ -288,6 +291,8 @@ func (m *mySQL) classify(err error) errorClass {
 		return classDenied
 	case 1048, 1062, 1264, 1265, 1366, 1406, 1452, 1644, 3819, 4025:
 		// NULL, duplicate, out of range, truncated, wrong value, too long, foreign key, signal, check
+		return classRow
+	case 3140, 3141, 3146, 3156, 3158: // invalid JSON, or a JSON value of another type
 		return classRow
 	case 3, 1021, 1024, 1026, 1030, 1037, 1038, 1041, 1114, 1180, 1197, 1598:
 		// disk, files, memory, table full, commit, log

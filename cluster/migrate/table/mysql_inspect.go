@@ -17,7 +17,7 @@ const mySQLIntegers = "tinyint smallint mediumint int bigint"
 
 func (m *mySQL) syntax() syntax {
 	return syntax{
-		quote: mySQLQuote, texts: "char varchar tinytext text mediumtext longtext", json: "json",
+		quote: mySQLQuote, texts: "char varchar tinytext text mediumtext longtext", json: "json", documents: "json",
 		bytes: "varbinary tinyblob blob mediumblob longblob", scalars: mySQLIntegers + " uuid",
 		blobs: "char, varchar, varbinary, or a text or blob type",
 	}

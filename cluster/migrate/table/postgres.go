@@ -212,11 +212,22 @@ func (p *postgres) update(ctx context.Context, tx *sql.Tx, changes []change, dry
 func (p *postgres) updateQuery(changes []change) (query string, args []any, err error) {
 	given, err := p.givenKeys(keysOfChanges(changes))
 	array, values := p.newValues(changes)
-	arrays := fmt.Sprintf("%s, (SELECT $%d::%s)", given.arrays, len(given.args)+1, array)
-	return fmt.Sprintf(
-		`UPDATE %s SET %s = "meridian new" FROM `+asOneRow+" WHERE %s",
-		p.from, p.blob, arrays, given.names+`, "meridian new"`, given.matches,
-	), append(given.args, values), err
+	args = append(given.args, values)
+	arrays := fmt.Sprintf("%s, (SELECT $%d::%s)", given.arrays, len(args), array)
+	names := given.names + `, "meridian new"`
+	value := `"meridian new"`
+	if p.expression != "" {
+		before := make([]string, len(changes))
+		for i, c := range changes {
+			before[i] = p.columnValue(c.Change, c.Before)
+		}
+		args = append(args, before)
+		arrays += fmt.Sprintf(", (SELECT $%d::text[])", len(args))
+		names += `, "meridian old"`
+		value = p.splice(`"meridian old"`, value)
+	}
+	query = fmt.Sprintf("UPDATE %s SET %s = %s FROM "+asOneRow+" WHERE %s", p.from, p.blob, value, arrays, names, given.matches)
+	return query, args, err
 }
 
 // newValues returns the type and the value of an array parameter with the new blobs. The Go type must match the column,

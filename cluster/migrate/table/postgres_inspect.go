@@ -10,7 +10,7 @@ import (
 
 func (p *postgres) syntax() syntax {
 	return syntax{
-		quote: postgresQuote, texts: "text varchar", bytes: "bytea", json: "json jsonb",
+		quote: postgresQuote, texts: "text varchar", bytes: "bytea", json: "json jsonb", documents: "json jsonb _text _varchar",
 		scalars: "bpchar citext int2 int4 int8 uuid", blobs: "text, varchar or bytea",
 	}
 }

@@ -52,6 +52,9 @@ func (d *sqlDatabase) updateAndReadBack(ctx context.Context, tx *sql.Tx, locked 
 		return err
 	}
 	stored, err := d.findRows(ctx, tx, keys, false)
+	if d.isMalformed(err) {
+		return errMalformed
+	}
 	if err != nil {
 		return err
 	}
@@ -76,7 +79,7 @@ func (s *selection) alteredColumn(l lockedChange, stored *record) string {
 	switch {
 	case stored == nil, stored.key != l.row.key: // a collation can find a row under another spelling
 		return s.spec.Key
-	case s.compare(l.Change, stored) != want:
+	case s.compare(l.Change, stored) != want, stored.rest != l.row.rest: // MySQL can truncate silently
 		return s.spec.Blob
 	case !stored.context.equals(l.row.context):
 		return s.spec.Context

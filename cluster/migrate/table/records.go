@@ -44,21 +44,33 @@ type selection struct {
 	from string // the table with the alias t
 	blob string // the ciphertext column, quoted
 	// blobIsUnique is true if the ciphertext column is part of a unique index.
-	blobIsUnique bool
-	columns      []string // the expressions for the blob, the context, both keys and the entries that the spec has
+	blobIsUnique   bool
+	columns        []string // the expressions for the blob, the context, both keys and the entries that the spec has
+	outer          column   // the ciphertext column
+	expression     string   // [Spec.Extract], in parentheses
+	hasExpressions bool     // some of columns come from the operator, and may fail on a row
 }
 
 // list returns the select list for [selection.eachRecord], given the expressions for its last two columns.
 func (s *selection) list(meets, keyIndex string) string {
 	var list strings.Builder
 	list.WriteString(s.key.texts())
-	for _, c := range s.columns {
+	for i, c := range s.columns {
+		if i == 0 && s.expression != "" { // the text has its lengths
+			list.WriteString(", 0, " + c)
+			continue
+		}
 		fmt.Fprintf(
 			&list, ", COALESCE(OCTET_LENGTH(%s), -1), CASE WHEN OCTET_LENGTH(%s) <= %d THEN %s END", c, c,
 			maxColumnBytes, c,
 		)
 	}
 	return list.String() + ", " + meets + ", " + keyIndex
+}
+
+// keysList is like list, but evaluates nothing besides the key.
+func (s *selection) keysList() string {
+	return s.key.texts() + strings.Repeat(", -1, NULL", len(s.columns)) + ", TRUE, 0"
 }
 
 // meets returns the SQL that tells whether a row meets the condition. It is never NULL.
@@ -97,6 +109,9 @@ func (s *selection) eachRecord(
 		}
 		r.entries = append([]textValue(nil), entries...)
 		r.key, err = s.key.join(texts)
+		if err == nil && s.expression != "" {
+			err = r.splitExtracted()
+		}
 		if err != nil {
 			return err
 		}

@@ -24,6 +24,17 @@ func (t *Table) Restore(ctx context.Context, changes []undo.Change, dry bool) ([
 	for i, c := range changes {
 		back[i].Change = c.Reversed()
 	}
+	if t.spec.Extract != "" { // the sizes of the documents decide those of the transactions
+		records, err := t.lookUp(ctx, keysOf(changes))
+		if err != nil {
+			return nil, err
+		}
+		for i, r := range records {
+			if r != nil {
+				back[i].outer = r.outer
+			}
+		}
+	}
 	results, err := t.swapAll(ctx, back, false)
 	if err != nil {
 		return nil, wrapError(t.db, "writing the table", err)

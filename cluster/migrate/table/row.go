@@ -18,9 +18,20 @@ const (
 // decoded.
 func (t *Table) row(r record, number int64) *rowfile.Row {
 	row := &rowfile.Row{Number: number, ID: r.key, To: r.to.text(), SourceKey: r.source.text()}
+	row.Outer = rowfile.OuterValue{Length: r.outer, Rest: r.rest}
+	hasExtract := t.spec.Extract != "" && !t.spec.ForCensus
 	switch {
+	case r.isMalformed:
+		row.Reject(rowfile.CodeSyntax, "%v", errMalformed)
+		return row
 	case r.size <= 0 && t.spec.ForCensus: // it needs no key
 		row.Skip = true
+	case r.size <= 0 && hasExtract:
+		row.Reject(rowfile.CodeNoBlob, "--extract finds nothing in this row; exclude such rows with --where")
+	case r.rest == r.outer && hasExtract:
+		row.Reject(rowfile.CodeNoBlob, "the result of --extract is not a literal part of the column, so it cannot be replaced")
+	case t.layout.needsExtract:
+		row.Reject(rowfile.CodeNoBlob, "a column of this type can move only with --extract")
 	case r.size < 0:
 		row.Reject(rowfile.CodeNoBlob, "the column is NULL; exclude such rows with --where")
 	case r.size > maxColumnBytes:
@@ -82,20 +93,26 @@ func (t *Table) CheckRoom(row *rowfile.Row, blobBytes int) *rowfile.RowError {
 	if t.layout.maxBlobLen == 0 {
 		return nil
 	}
-	return t.checkFits(t.changeOf(row, make([]byte, blobBytes)))
+	return t.checkFits(row, t.changeOf(row, make([]byte, blobBytes)))
 }
 
 // checkFits rejects a change whose new blob is too long for the column.
-func (t *Table) checkFits(c undo.Change) *rowfile.RowError {
+func (t *Table) checkFits(row *rowfile.Row, c undo.Change) *rowfile.RowError {
 	if t.layout.maxBlobLen == 0 {
 		return nil
 	}
 	size := int64(len(t.layout.columnValue(c, c.After)))
+	what := "ciphertext"
+	if outer := row.Outer; outer.Length > 0 {
+		copies := (outer.Length - outer.Rest) / int64(len(t.layout.columnValue(c, c.Before)))
+		size = outer.Rest + copies*size
+		what = "value"
+	}
 	if size <= t.layout.maxBlobLen {
 		return nil
 	}
 	return rowfile.RowErrorf(
-		CodeTooLong, "the new ciphertext has length %d, but column %q holds at most %d", size, t.spec.Blob,
+		CodeTooLong, "the new %s has length %d, but column %q holds at most %d", what, size, t.spec.Blob,
 		t.layout.maxBlobLen,
 	)
 }

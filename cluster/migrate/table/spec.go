@@ -17,12 +17,14 @@ type Spec struct {
 	Key   string // the non-null columns of a unique index, separated by commas
 	Blob  string // the ciphertext column: text or binary
 	To    string // optional column that names the target key
+	// Extract is an optional SQL expression, supplied by the operator, for the text of the ciphertext inside Blob.
+	Extract string
 	// SourceKey is an optional column that names the key of a ciphertext of Vault or AWS.
 	SourceKey string
 
 	// A row's encryption context is the union of these three optional parts.
-	Context   string         // column with a JSON object
-	Entries   []ContextEntry // entries whose values are columns
+	Context   string         // column or SQL expression with a JSON object
+	Entries   []ContextEntry // entries whose values are columns or SQL expressions
 	Constants crypto.Context // entries that all rows share
 
 	// Where is an SQL condition supplied by the operator. If it is empty, all rows are selected.
@@ -30,6 +32,8 @@ type Spec struct {
 	// ForCensus also selects the old versions of the rows of a system-versioned table and the rows of the tables that
 	// inherit from this one, and accepts a JSON column. None of these can be written. It skips NULL and empty values.
 	ForCensus bool
+	// ForPlan accepts a JSON column without Extract, so that a plan can suggest one. All its rows are invalid.
+	ForPlan bool
 	// Page is the most rows that are read at a time. The default is 16,000.
 	Page int
 }
@@ -38,7 +42,7 @@ type Spec struct {
 type ContextEntry struct {
 	Name, Column string
 	// Base64 makes the value the Base64 of the column's bytes, and leaves the entry out if the column is NULL or empty.
-	// Column may then be binary, or an SQL expression supplied by the operator.
+	// Column may then be binary.
 	Base64 bool
 }
 

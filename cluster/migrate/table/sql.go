@@ -13,6 +13,8 @@ import (
 type dialect interface {
 	inspector
 	searcher
+	extractor
+	suggester
 	// afterBegin applies the settings of a transaction.
 	afterBegin(ctx context.Context, tx *sql.Tx, mode txMode) error
 	// beforeCommit returns an error if the results of the transaction cannot be trusted.
@@ -100,9 +102,17 @@ func (d *sqlDatabase) transact(ctx context.Context, mode txMode, do func(*sql.Tx
 	return tx.Commit()
 }
 
-// page reads a page, and reads it again in a snapshot if a concurrent write may have caused a wrong count. It does not
-// start with a snapshot, because PostgreSQL shows a table as empty to a snapshot that is older than a rewrite.
-func (d *sqlDatabase) page(ctx context.Context, r pageRequest) (p page, err error) {
+func (d *sqlDatabase) page(ctx context.Context, r pageRequest) (page, error) {
+	p, err := d.countedPage(ctx, r)
+	if d.isMalformed(err) {
+		return d.isolatePage(ctx, r)
+	}
+	return p, err
+}
+
+// countedPage reads a page, and reads it again in a snapshot if a concurrent write may have caused a wrong count. It
+// does not start with a snapshot, because PostgreSQL shows a table as empty to a snapshot that is older than a rewrite.
+func (d *sqlDatabase) countedPage(ctx context.Context, r pageRequest) (p page, err error) {
 	read := func(tx *sql.Tx) (err error) {
 		p, err = d.readPage(ctx, tx, r)
 		if err != nil {
@@ -125,7 +135,7 @@ func (d *sqlDatabase) readPage(ctx context.Context, tx *sql.Tx, r pageRequest) (
 			return p, err
 		}
 	}
-	query, args, err := d.pageQuery(r.after, p.last, r.rows)
+	query, args, err := d.pageQuery(r, p.last)
 	if err != nil {
 		return p, err
 	}
@@ -148,11 +158,15 @@ func (d *sqlDatabase) readPage(ctx context.Context, tx *sql.Tx, r pageRequest) (
 
 // pageQuery returns the query for the first rows of a range. The limit is a literal because PostgreSQL would plan a
 // parameter as if for many rows.
-func (d *sqlDatabase) pageQuery(after, last *string, rows int) (query string, args []any, err error) {
-	inRange, args, err := d.keyRange(after, last)
+func (d *sqlDatabase) pageQuery(r pageRequest, last *string) (query string, args []any, err error) {
+	list := d.list("TRUE", "0")
+	if r.onlyKeys {
+		list = d.keysList()
+	}
+	inRange, args, err := d.keyRange(r.after, last)
 	return fmt.Sprintf(
-		"SELECT %s FROM %s WHERE %s AND %s ORDER BY %s LIMIT %d", d.list("TRUE", "0"), d.from, inRange,
-		d.spec.condition(), d.key.ordered(), rows,
+		"SELECT %s FROM %s WHERE %s AND %s ORDER BY %s LIMIT %d", list, d.from, inRange,
+		d.spec.condition(), d.key.ordered(), r.rows,
 	), args, err
 }
 
@@ -205,6 +219,9 @@ func (d *sqlDatabase) find(ctx context.Context, keys []string) (found []*record,
 		found, err = d.findRows(ctx, tx, keys, false)
 		return err
 	})
+	if d.isMalformed(err) {
+		return d.isolateRows(ctx, keys)
+	}
 	return found, err
 }
 
@@ -214,6 +231,9 @@ func (d *sqlDatabase) swap(ctx context.Context, changes []change, guarded bool) 
 	statuses := make([]swapStatus, len(changes))
 	return statuses, d.transact(ctx, modeWrite, func(tx *sql.Tx) error {
 		locked, err := d.findRows(ctx, tx, keysOfChanges(changes), true)
+		if d.isMalformed(err) {
+			return errMalformed
+		}
 		if err != nil {
 			return err
 		}

@@ -430,7 +430,7 @@ func TestColumnTooShort(t *testing.T) {
 	}{{kindBytes, 9, true}, {kindBytes, 8, false}, {kindText, 12, true}, {kindText, 11, false}, {kindText, 0, true}} {
 		table := newFake().table(t)
 		table.layout.blobKind, table.layout.maxBlobLen = test.kind, test.limit
-		rowErr := table.checkFits(undo.Change{After: []byte("123456789")})
+		rowErr := table.checkFits(&rowfile.Row{}, undo.Change{After: []byte("123456789")})
 		if (rowErr == nil) != test.fits || rowErr != nil && rowErr.Code != CodeTooLong {
 			t.Errorf("%+v: checkFits returned %v; want nil if the value fits, and otherwise CodeTooLong", test, rowErr)
 		}

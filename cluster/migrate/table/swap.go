@@ -33,7 +33,8 @@ func (t *Table) swapAll(ctx context.Context, changes []change, guarded bool) ([]
 	patiently := func(ctx context.Context, part []change) ([]swapResult, error) {
 		return t.swapPart(ctx, part, guarded, &conflicts{since: time.Now()})
 	}
-	return inParts(ctx, t, modeWrite, changes, quickly, patiently)
+	parts := divide(changes, t.partSize(modeWrite), func(c change) int64 { return c.outer })
+	return inParts(ctx, t, modeWrite, parts, quickly, patiently)
 }
 
 // conflicts counts the transactions of one part that have ended while waiting for a lock, as in a trigger.
@@ -165,7 +166,15 @@ func (t *Table) lookUp(ctx context.Context, keys []string) ([]*record, error) {
 			return t.db.find(ctx, part)
 		})
 	}
-	records, err := inParts(ctx, t, modeFind, keys, t.db.find, patiently)
+	parts := divide(keys, t.partSize(modeFind), func(string) int64 { return t.documentBytes.Load() })
+	records, err := inParts(ctx, t, modeFind, parts, t.db.find, patiently)
+	var total int64
+	for _, r := range records {
+		if r != nil {
+			total += r.outer
+		}
+	}
+	t.noteDocuments(total, len(records))
 	return records, wrapError(t.db, "reading rows of the table", err)
 }
 

@@ -23,11 +23,12 @@ type Table struct {
 	run    context.Context // the run's context, which ends retries; nil outside a run
 
 	cursor
-	lanes     lanes
-	readTime  time.Duration // spent on pages
-	outages   atomic.Int64
-	lastWrite time.Time
-	rejected  map[string]string // by key: why the database has rejected the restore of a row
+	lanes         lanes
+	readTime      time.Duration // spent on pages
+	outages       atomic.Int64
+	documentBytes atomic.Int64 // see noteDocuments
+	lastWrite     time.Time
+	rejected      map[string]string // by key: why the database has rejected the restore of a row
 }
 
 // Open connects and checks that the table can be migrated. It returns [ErrUnsupported] or [ErrNoTable] with the reason,
@@ -51,6 +52,9 @@ func Open(ctx context.Context, source *Source, spec Spec) (*Table, error) {
 		return nil, wrapError(db, "opening table "+spec.Table, err)
 	}
 	t.spec = db.spec
+	if db.expression != "" {
+		t.documentBytes.Store(assumedDocumentBytes)
+	}
 	db.tune(ctx, &t.lanes)
 	return t, nil
 }
@@ -95,6 +99,9 @@ func (t *Table) CheckKeepsColumns() error {
 // CheckWritable checks that the server and the user's privileges allow updates, without writing anything. It retries
 // for up to ten seconds while the server is unavailable or the table is locked. A read-only server is [ErrUnsupported].
 func (t *Table) CheckWritable(ctx context.Context) error {
+	if t.layout.needsExtract { // no row is valid
+		return nil
+	}
 	_, err := t.waitWritable(ctx, retryPolicy{timeout: openTimeout})
 	if errors.Is(err, errReadOnly) {
 		return fmt.Errorf("%w: %w", ErrUnsupported, err)

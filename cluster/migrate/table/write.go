@@ -90,8 +90,8 @@ func (s *Store) replace(
 		if o.Status != rowfile.Moved && o.Status != rowfile.Locked {
 			continue
 		}
-		c := change{Change: s.changeOf(row, o.Blob), to: row.To}
-		if rowErr := s.checkFits(c.Change); rowErr != nil {
+		c := change{Change: s.changeOf(row, o.Blob), to: row.To, outer: row.Outer.Length}
+		if rowErr := s.checkFits(row, c.Change); rowErr != nil {
 			*o = failed(*o, rowErr)
 			continue
 		}

@@ -50,6 +50,22 @@ func BenchmarkInputs(b *testing.B) {
 			table("uuid", tableShape{key: "id", id: "gen_random_uuid()"}))
 	})
 
+	b.Run("document", func(b *testing.B) {
+		s := startDatabase(b, "postgres")
+		document := func(name, columns string, flags ...string) input {
+			return input{name, func() float64 {
+				s.exec("DROP TABLE IF EXISTS TABLE_NAME")
+				s.exec(fmt.Sprintf(`CREATE TABLE TABLE_NAME AS SELECT i AS id, %s FROM generate_series(1, %d) i,
+	LATERAL (SELECT '%s'::text AS key) k,
+	LATERAL (SELECT jsonb_object_agg('member_' || j, md5((i * j)::text)) AS rest FROM generate_series(1, 18) j) r;
+ALTER TABLE TABLE_NAME ADD PRIMARY KEY (id)`, columns, rows, keys[0][0].CiphertextBlob))
+				return microsPer(rows, moveRows(b, d, s, rows, append(flags, "--key", "id")...))
+			}}
+		}
+		compareInputs(b, "µs/row", document("column", "key AS wrapped, rest"),
+			document("jsonb", "rest || jsonb_build_object('key', key) AS wrapped", "--extract", "wrapped->>'key'"))
+	})
+
 	b.Run("file", func(b *testing.B) {
 		createTenantKeys(b, d)
 		file := func(name string, keyCount int) input {
@@ -174,13 +190,18 @@ func moveTable(b *testing.B, d *devProcess, s *databaseServer, shape tableShape,
 	}
 	s.exec("INSERT INTO TABLE_NAME SELECT * FROM content")
 	s.exec("DROP VIEW content")
+	return moveRows(b, d, s, rows, "--key", shape.key)
+}
+
+// moveRows returns the CPU time of the migration of the application's table.
+func moveRows(b *testing.B, d *devProcess, s *databaseServer, rows int, flags ...string) time.Duration {
 	s.exec("VACUUM ANALYZE TABLE_NAME")
 
 	// PostgreSQL has a process for each connection. A server that runs only for the migration reports the sum at its end.
 	s.stop()
 	s.start()
 	server := s.process
-	m := newTableMigration(b, d, s, "--key", shape.key, "--context", "tenant=0")
+	m := newTableMigration(b, d, s, append(flags, "--context", "tenant=0")...)
 	used := m.cpuOfRun(d, m.command("run", "j"), rows)
 	s.stop()
 	s.start()

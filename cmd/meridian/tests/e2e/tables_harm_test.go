@@ -28,7 +28,8 @@ func init() {
 
 // After a run, a rollback or a redo, with any exit code, an application can decrypt every row of a randomly drawn
 // table, and finds its other columns unchanged. A command fails only if a trigger would harm a row, and then names the
-// column. Once that trigger is dropped, the rows can be restored.
+// column. Once that trigger is dropped, the rows can be restored. The test also draws layouts of ciphertexts inside
+// larger values.
 func TestTableRowsAreNeverHarmed(t *testing.T) {
 	// The tenth region has a longer id than the first, so its ciphertexts are longer and need other padding.
 	r := harness.PrepareRegions(t, 10, 1)
@@ -49,7 +50,10 @@ func TestTableRowsAreNeverHarmed(t *testing.T) {
 			choices = postgresChoices
 			s.exec("CREATE EXTENSION citext; CREATE DOMAIN positive AS bigint CHECK (VALUE > 0)")
 		}
+		layouts := tableMigration{server: s, binary: harness.Binary, regions: regions, from: from.ID, to: to.ID}
+		checkLayoutLimits(t, layouts, clients)
 		for seed := *tableSeed; seed < *tableSeed+*tableSeeds; seed++ {
+			migrateLayouts(t, layouts, clients, seed)
 			for i, draw := range choices.draw(seed) {
 				t.Run(fmt.Sprintf("seed%d-%d", seed, i), func(t *testing.T) {
 					t.Log(draw)

@@ -116,14 +116,6 @@ func (f *tableFlags) planCommand(t *table.SearchedTable, column string) string {
 	return command
 }
 
-func shellWords(words ...string) string {
-	quoted := make([]string, len(words))
-	for i, word := range words {
-		quoted[i] = cliout.ShellQuote(word)
-	}
-	return strings.Join(quoted, " ")
-}
-
 // showSearchProgress shows a spinner until stop is called. Without a terminal, it prints a line periodically.
 func showSearchProgress(p *cliout.Printer, search *table.Search) (stop func()) {
 	if p.Quiet || p.NoProgress {

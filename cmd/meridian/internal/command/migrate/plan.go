@@ -28,6 +28,7 @@ type planView struct {
 	Method string `json:"way"`
 	remote.Plan
 	rowdir.Omissions
+	Extract *extractAdvice `json:"extract,omitempty"`
 
 	from string // the source
 }
@@ -52,7 +53,8 @@ regions would accept the calls. To find a missing or wrong encryption context,
 the source also decrypts a few rows of each key. Nothing is written.
 
 With --db it also checks that the table is writable, and that the new
-ciphertexts fit the column.
+ciphertexts fit the column. If they are inside JSON or a longer string, it prints
+the --extract that selects them. For that, it reads a sample of whole values.
 
 Exits with code 7 if any row would fail.` + comparisonHelp + externalHelp,
 		Example: `  meridian migrate plan keys.jsonl --from cn-local-1 --to cn-local-2
@@ -97,17 +99,19 @@ func (f *planFlags) run(c *cobra.Command, _ []string) error {
 	if err := f.keys.attach(ctx, p, &f.method.regions, transfer); err != nil {
 		return err
 	}
+	f.table.spec.ForPlan = true
 	rows, end, err := f.source.read(ctx, p, &f.method.regions)
 	if err != nil {
 		return err
 	}
 	defer end()
-	planned, isTable := rows.(tableRows)
+	stored, isTable := rows.(tableRows)
+	planned := plannedRows{stored, transfer, newExtractSample(f.table.spec)}
 	if isTable {
 		if err := planned.checkForRun(p); err != nil {
 			return err
 		}
-		rows = plannedRows{planned, transfer}
+		rows = planned
 	}
 	rows = f.unique(rows, migrate.Shard{})
 	if u, ok := rows.(*migrate.Unique); ok {
@@ -143,6 +147,10 @@ func (f *planFlags) run(c *cobra.Command, _ []string) error {
 	v.Omissions, err = f.source.findOmissions(ctx, p)
 	if err != nil {
 		return err
+	}
+	v.Extract, err = planned.advise(c)
+	if err != nil {
+		return f.method.regions.callError(tableError(err))
 	}
 	if err := p.Value(v, func(w io.Writer) { v.table(w) }); err != nil {
 		return err
@@ -209,6 +217,9 @@ func (v planView) table(w io.Writer) {
 			w, "about %s calls and %s\n", cliout.FormatNumber(uint64(v.Estimate.Calls)),
 			max(v.Estimate.Duration.Round(time.Second), time.Second),
 		)
+	}
+	if v.Extract != nil {
+		v.Extract.write(w)
 	}
 	fmt.Fprintln(w, "Nothing was written.")
 }

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"meridian/cluster/migrate/rowdir"
 	"meridian/cluster/migrate/table"
@@ -110,19 +109,7 @@ func repeatCommand(c *cobra.Command, keys, files []string) string {
 	for _, file := range files {
 		words = append(words, "--census", file)
 	}
-	c.Flags().Visit(func(f *pflag.Flag) {
-		switch list, isList := f.Value.(pflag.SliceValue); {
-		case !slices.Contains(repeatedFlags, f.Name):
-		case isList:
-			for _, value := range list.GetSlice() {
-				words = append(words, "--"+f.Name, value)
-			}
-		case f.Value.Type() == "bool":
-			words = append(words, "--"+f.Name+"="+f.Value.String())
-		default:
-			words = append(words, "--"+f.Name, f.Value.String())
-		}
-	})
+	words = append(words, changedFlags(c, func(name string) bool { return slices.Contains(repeatedFlags, name) })...)
 	return shellWords(words...)
 }
 

@@ -32,6 +32,10 @@ func (f *runFlags) countOutdated(ctx context.Context, p *cliout.Printer, method 
 // reportRest reports the findings of the final check of a run. It returns an error if rows of a table or a directory
 // still need the source, because the caller may disable the old key next. Any other run only warns of them.
 func (f *runFlags) reportRest(p *cliout.Printer) error {
+	if f.table.spec.Extract != "" {
+		defer p.Warn("This run has moved only the ciphertexts that --extract selects. Only a census proves that the move is "+
+			"complete: %s", shellWords("meridian", "key", "census", "--db", f.table.db))
+	}
 	if f.checked == nil {
 		return nil
 	}

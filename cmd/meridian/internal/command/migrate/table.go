@@ -44,8 +44,14 @@ func (f *tableFlags) addTo(c *cobra.Command) {
 		&f.key, "key", nil, "`COLUMNS` that identify a row, separated by commas: the NOT NULL columns of a unique index",
 	)
 	fl.StringVar(&f.spec.Blob, "column", "", "`COLUMN` with the ciphertext, as Base64 text or binary")
-	cli.OnlyOnce(c, "db", "table", "column")
-	fl.StringVar(&f.spec.Context, "context-column", "", "`COLUMN` with the encryption context as a JSON object")
+	fl.StringVar(
+		&f.spec.Extract, "extract", "",
+		"`SQL` expression for a ciphertext inside --column, such as doc->>'key'; migrate plan suggests one",
+	)
+	cli.OnlyOnce(c, "db", "table", "column", "extract")
+	fl.StringVar(
+		&f.spec.Context, "context-column", "", "`COLUMN` or SQL expression with the encryption context as a JSON object",
+	)
 	fl.StringVar(&f.spec.To, "to-column", "", "`COLUMN` with the destination key")
 	fl.StringVar(
 		&f.spec.Where, "where", "",
@@ -57,7 +63,8 @@ func (f *tableFlags) addTo(c *cobra.Command) {
 func (f *tableFlags) addContextTo(c *cobra.Command) {
 	c.Flags().StringArrayVar(
 		&f.entries, "context-from", nil,
-		"`NAME=COLUMN`: an entry of the encryption context whose value is a text, integer or UUID column of the row",
+		"`NAME=COLUMN`: an entry of the encryption context whose value is a text, integer or UUID column of the row, "+
+			"or an SQL expression",
 	)
 }
 
@@ -344,6 +351,7 @@ func (r tableRows) checkForRun(p *cliout.Printer) error {
 type plannedRows struct {
 	tableRows
 	transfer *transfer
+	sample   *extractSample
 }
 
 func (r plannedRows) Next() (*rowfile.Row, error) {
@@ -351,6 +359,7 @@ func (r plannedRows) Next() (*rowfile.Row, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.sample.offer(row)
 	r.transfer.rules.Apply(row)
 	if row.Err != nil || row.Skip {
 		return row, nil

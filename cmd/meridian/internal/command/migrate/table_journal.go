@@ -33,6 +33,7 @@ func (f *tableFlags) recorded() []recordedFlag {
 		text("table", "table", &f.spec.Table),
 		list("key", "key column", &f.key, ","),
 		text("column", "ciphertext column", &f.spec.Blob),
+		text("extract", "extract", &f.spec.Extract),
 		text("context-column", "context column", &f.spec.Context),
 		list("context-from", "context from columns", &f.entries, "\n"),
 		text("to-column", "to column", &f.spec.To),

@@ -1,0 +1,197 @@
+package table
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"meridian/crypto/blobtext"
+)
+
+// With [Spec.Extract], a record's blob is the result of that expression, and the rest of the value never leaves the
+// server. So the comparison, the undo log and the rollback see only the ciphertext. A write replaces the old text by
+// the new, which is exact because a ciphertext is long and random.
+
+// errMalformed replaces the server's error for an expression, because that can quote the row's value.
+var errMalformed = errors.New("an SQL expression fails on this row, as a cast of malformed JSON does")
+
+// extractor is the SQL of a dialect for a ciphertext inside a larger value.
+type extractor interface {
+	// extract returns the SQL for one text with three parts, separated by spaces: the length of a column, its length
+	// without the ciphertext, and the ciphertext as the column spells it. The text is NULL if the expression is.
+	extract(outer column, expression string) string
+	// literal returns a string constant that means the same under all settings.
+	literal(text string) string
+}
+
+// spelledIn returns the SQL for a ciphertext as a document spells it. A JSON path removes the document's escapes.
+func spelledIn(document, ciphertext string, literal func(string) string) string {
+	found := func(text string) string {
+		return fmt.Sprintf(" WHEN POSITION(%[1]s IN %s) > 0 THEN %[1]s", text, document)
+	}
+	cases := found(ciphertext)
+	for _, e := range append([]blobtext.Escape{{Plain: "\n", Sequence: `\n`}}, blobtext.JSONEscapes[:]...) {
+		cases += found(fmt.Sprintf("REPLACE(%s, %s, %s)", ciphertext, literal(e.Plain), literal(e.Sequence)))
+	}
+	return "CASE" + cases + " ELSE " + ciphertext + " END"
+}
+
+// inspectExtract selects the ciphertext inside a column.
+func (d *sqlDatabase) inspectExtract(ctx context.Context, outer column) error {
+	if !d.isDocument(outer) && !slices.Contains(strings.Fields(d.syntax().texts), outer.kind) {
+		return fmt.Errorf(
+			"%w: column %q is of type %s, but a ciphertext can be replaced only inside text or JSON. A binary format "+
+				"stores the length of its ciphertext, or authenticates it", ErrUnsupported, outer.name, outer.kind,
+		)
+	}
+	expression, err := d.checkExpression(ctx, d.spec.Extract)
+	if err != nil {
+		return err
+	}
+	d.blobKind = kindText
+	d.expression = expression.sql
+	d.columns = []string{d.extract(outer, expression.sql)}
+	return nil
+}
+
+// isDocument reports whether a column is JSON or an array, which can be written only in part.
+func (d *sqlDatabase) isDocument(c column) bool {
+	return slices.Contains(strings.Fields(d.syntax().documents), c.kind)
+}
+
+// splitExtracted fills in a record whose blob is the text of [extractor.extract].
+func (r *record) splitExtracted() error {
+	r.size = -1
+	r.outer = 0
+	r.rest = 0
+	if r.blob == nil {
+		return nil
+	}
+	parts := bytes.SplitN(r.blob, []byte(" "), 3)
+	if len(parts) != 3 {
+		return errors.New("the database has returned a ciphertext without the length of its column")
+	}
+	outer, errOuter := strconv.ParseInt(string(parts[0]), 10, 64)
+	rest, errRest := strconv.ParseInt(string(parts[1]), 10, 64)
+	r.outer = outer
+	r.rest = rest
+	r.blob = parts[2]
+	r.size = int64(len(r.blob))
+	return errors.Join(errOuter, errRest)
+}
+
+// isMalformed reports whether a query has failed because an expression of the spec cannot handle some row.
+func (d *sqlDatabase) isMalformed(err error) bool {
+	return err != nil && d.hasExpressions && d.classify(err) == classRow
+}
+
+// isolatedPageRows limits a page with a malformed row, because isolating such rows can take two transactions for each.
+const isolatedPageRows = 64
+
+// isolatePage reads a page on which an expression has failed: first its keys, and then its rows.
+func (d *sqlDatabase) isolatePage(ctx context.Context, r pageRequest) (page, error) {
+	r.rows = min(r.rows, isolatedPageRows)
+	r.onlyKeys = true
+	p, err := d.countedPage(ctx, r)
+	if err != nil || len(p.records) == 0 {
+		return p, err
+	}
+	keys := make([]string, len(p.records))
+	for i := range keys {
+		keys[i] = p.records[i].key
+	}
+	found, err := d.find(ctx, keys)
+	p.records = p.records[:0]
+	for _, r := range found {
+		if r != nil { // it may have been deleted meanwhile
+			p.records = append(p.records, *r)
+		}
+	}
+	p.cut = len(p.records) > 0
+	return p, err
+}
+
+// isolateRows is find for keys on which an expression has failed. It halves them until it has the malformed rows.
+func (d *sqlDatabase) isolateRows(ctx context.Context, keys []string) ([]*record, error) {
+	if len(keys) == 1 {
+		return []*record{{key: keys[0], size: -1, meets: true, isMalformed: true}}, nil
+	}
+	first, err := d.find(ctx, keys[:len(keys)/2])
+	if err != nil {
+		return nil, err
+	}
+	second, err := d.find(ctx, keys[len(keys)/2:])
+	return append(first, second...), err
+}
+
+// maxPartBytes limits the documents that one transaction reads or rewrites on the server.
+const maxPartBytes = 8 << 20
+
+// assumedDocumentBytes stands for the size of the documents until some have been read.
+const assumedDocumentBytes = 128 << 10
+
+// noteDocuments records the mean size of the documents that were read last.
+func (t *Table) noteDocuments(total int64, rows int) {
+	if total > 0 {
+		t.documentBytes.Store(total / int64(rows))
+	}
+}
+
+// extract evaluates the column and the expression once. The subquery is in the select list, because a locking read
+// would not evaluate a lateral one again for a row that has just changed.
+func (p *postgres) extract(outer column, expression string) string {
+	return fmt.Sprintf(`(SELECT length(document) || ' ' || length(replace(document, spelled, '')) || ' ' || left(spelled, %d)
+FROM (SELECT document, %s AS spelled
+	FROM (SELECT %s::text COLLATE "C" AS document, btrim(%s::text COLLATE "C", E'" \r\n') AS found OFFSET 0) AS a
+	OFFSET 0) AS b)`, maxColumnBytes+1, spelledIn("document", "found", p.literal), outer.sql, expression)
+}
+
+// splice returns the SQL for the column with a new ciphertext. It casts to no type with a length, which would truncate.
+func (p *postgres) splice(before, after string) string {
+	return fmt.Sprintf(`replace(%s::text COLLATE "C", %s, %s)::%s`, p.outer.sql, before, after, p.outer.kind)
+}
+
+func (p *postgres) literal(text string) string {
+	quoted := "'" + strings.ReplaceAll(text, "'", "''") + "'"
+	if strings.Contains(text, `\`) {
+		return "E" + strings.ReplaceAll(quoted, `\`, `\\`)
+	}
+	return quoted
+}
+
+func (m *mySQL) extract(outer column, expression string) string {
+	return fmt.Sprintf(
+		"CONCAT(CHAR_LENGTH(%[1]s), ' ', CHAR_LENGTH(REPLACE(%[1]s, %[2]s, '')), ' ', LEFT(%[2]s, %d))",
+		outer.sql, spelledIn(outer.sql, m.trimmed(expression), m.literal), maxColumnBytes+1,
+	)
+}
+
+// trimmed returns the SQL for an expression without quotes and a final line end, in a collation that suits any column.
+func (m *mySQL) trimmed(expression string) string {
+	return "TRIM(BOTH '\n' FROM TRIM(BOTH '\"' FROM CONVERT(" + expression + " USING utf8mb4) COLLATE utf8mb4_bin))"
+}
+
+// splice returns the SQL for the column with a new ciphertext. The rows are locked and compared, so the expression
+// gives the old one. MySQL's JSON does not pass through text, which would round decimals and turn dates into strings.
+func (m *mySQL) splice(after string) string {
+	found := m.trimmed(m.expression)
+	before := spelledIn(m.outer.sql, found, m.literal)
+	if m.outer.kind != "json" {
+		return fmt.Sprintf("REPLACE(%s, %s, %s)", m.outer.sql, before, after)
+	}
+	path := fmt.Sprintf("JSON_UNQUOTE(JSON_SEARCH(%s, 'one', CONCAT('%%', %s, '%%'), '!'))", m.outer.sql, found)
+	return fmt.Sprintf(
+		"JSON_REPLACE(%[1]s, %[2]s, CAST(REPLACE(JSON_EXTRACT(%[1]s, %[2]s), %s, %s) AS JSON))", m.outer.sql, path, before, after,
+	)
+}
+
+func (m *mySQL) literal(text string) string {
+	if strings.ContainsAny(text, `\?`) { // the driver takes any question mark for a parameter
+		return fmt.Sprintf("_utf8mb4 X'%X'", text)
+	}
+	return "'" + strings.ReplaceAll(text, "'", "''") + "'"
+}
