@@ -206,7 +206,7 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 	if err := f.count(c, s.Printer, []string{k.ID}, r); err != nil {
 		return err
 	}
-	if err := f.checkUnneeded(r); err != nil {
+	if err := cmp.Or(r.checkNoCiphertext(), f.checkEvidence(r)); err != nil {
 		return cmp.Or(s.Value(r, func(io.Writer) {}), err)
 	}
 	r.ResponseInfo = k.ResponseInfo

@@ -108,12 +108,8 @@ func (f *retireFlags) count(
 	return nil
 }
 
-// checkUnneeded fails if the census has found a ciphertext, a source is no evidence, or a row or a place is unknown
-// without --allow-unreadable.
-func (f *retireFlags) checkUnneeded(r *retirement) error {
-	if err := r.checkNoCiphertext(); err != nil {
-		return err
-	}
+// checkEvidence fails if a source is no evidence, or if a row or a place is unknown without --allow-unreadable.
+func (f *retireFlags) checkEvidence(r *retirement) error {
 	subject := r.subject()
 	switch hidden := r.Statement.hidden(); {
 	case len(hidden) > 0 && !f.unreadable:
@@ -274,6 +270,11 @@ func (r *retirement) censusSummary() string {
 	}
 	finding := "none is encrypted under " + subject
 	switch {
+	case r.Ciphertexts > 0: // only a set has a statement then
+		finding = "keys that are left unchanged still have " + formatCiphertexts(r.Ciphertexts)
+		if r.Unreadable > 0 {
+			finding += "; " + r.describeUnknown() + " may need " + subject
+		}
 	case r.knownRows == 0:
 		finding = r.describeUnknown() + " may need " + subject
 	case r.Unreadable > 0:
@@ -292,9 +293,13 @@ func (r *retirement) censusSummary() string {
 // describeFound counts the ciphertexts of the version. An envelope can have several in one row.
 func (r *retirement) describeFound() string {
 	if r.hasEnvelopes || r.Ciphertexts > r.Rows {
-		return cliout.FormatCount(uint64(r.Ciphertexts), "ciphertext", "ciphertexts") + " in " + formatRows(r.Rows)
+		return formatCiphertexts(r.Ciphertexts) + " in " + formatRows(r.Rows)
 	}
 	return shareOfRows(r.Ciphertexts, r.Rows)
+}
+
+func formatCiphertexts(n int64) string {
+	return cliout.FormatCount(uint64(n), "ciphertext", "ciphertexts")
 }
 
 // describeUnknown counts the rows and the other places about which the census says nothing.

@@ -54,6 +54,7 @@ type place struct {
 var notCovered = []string{
 	"other files and databases, backups, queues and caches",
 	"ciphertexts inside encrypted data, or compressed in another way than a whole file or value in gzip or zstd",
+	"ciphertexts in a database's schema, such as in a column's default, a view or a function",
 	"ciphertexts that were written, or moved to another table, after the search began",
 }
 
@@ -97,10 +98,10 @@ func (e *evidence) hidden() []table.HiddenPlace {
 	return nil
 }
 
-// repeatedFlags decide which keys and ciphertexts a retirement checks. None can hold a secret.
+// repeatedFlags decide which keys and ciphertexts a retirement checks, and whether it passes. None can hold a secret.
 var repeatedFlags = []string{
-	"tag", "version", "format", "col-ciphertext", "dir", "glob", "db", "table", "key", "column", "where", "exclude",
-	"allow-unreadable",
+	"region", "tag", "version", "format", "col-ciphertext", "dir", "glob", "db", "table", "key", "column", "where",
+	"exclude", "allow-unreadable", "pending-days",
 }
 
 // repeatCommand returns the command line that checks the same keys in the same places, and changes nothing.
@@ -148,7 +149,7 @@ func (e *evidence) write(w io.Writer, summary string, fields ...string) {
 
 // describe returns a line with the place and its counts, and a line for each table of a database.
 func (p place) describe() []string {
-	counts := cliout.FormatCount(uint64(p.Ciphertexts), "ciphertext", "ciphertexts")
+	counts := formatCiphertexts(p.Ciphertexts)
 	if p.Unknown > 0 {
 		counts += ", " + formatNumber(p.Unknown) + " unknown"
 	}

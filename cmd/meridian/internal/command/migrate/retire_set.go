@@ -15,6 +15,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // takeKeys returns the arguments that name keys, and adds the others to the census, because the shell expands
@@ -68,11 +69,10 @@ func retireSet(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireF
 		if err != nil {
 			return err
 		}
-		if err := each[i].findScope(ctx, k.Session, &k.Key); err != nil || cli.IsDeletedEverywhere(k.Key) {
-			return err
+		if err := each[i].findScope(ctx, k.Session, &k.Key); err != nil || each[i].pendingUntil != "" {
+			return err // the census decides whether a key that is pending deletion needs a call
 		}
-		stateErr := cli.CheckState(k.Key, protocol.ActionScheduleKeyDeletion, "retiring it")
-		return cmp.Or(stateErr, cli.CheckUnprotected(k.Key))
+		return checkDeletable(k.Key)
 	})
 	if set.Err() != nil {
 		return refuse()
@@ -81,17 +81,20 @@ func retireSet(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireF
 		if err := f.count(c, s.Printer, refs, all, each...); err != nil {
 			return err
 		}
-		set.Each(ctx, func(i int, k *cli.SetKey) error {
+		for i, k := range set.Keys {
 			k.Ciphertexts = each[i].Ciphertexts
-			if each[i].pendingUntil != "" {
+			all.Ciphertexts += k.Ciphertexts
+		}
+		set.Each(ctx, func(i int, k *cli.SetKey) error {
+			if each[i].isLeftPending() {
 				return nil
 			}
-			return each[i].checkNoCiphertext()
+			return cmp.Or(each[i].checkNoCiphertext(), checkDeletable(k.Key))
 		})
 		if set.Err() != nil {
 			return refuse()
 		}
-		if err := f.checkUnneeded(all); err != nil {
+		if err := f.checkEvidence(all); err != nil {
 			return cmp.Or(s.Value(retiredSet{*set, all.Statement}, func(io.Writer) {}), err)
 		}
 	}
@@ -120,6 +123,14 @@ func retireSet(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireF
 	return err
 }
 
+// checkDeletable fails unless a key's deletion can be scheduled, or is already scheduled in all its regions.
+func checkDeletable(k kms.Key) error {
+	if cli.IsDeletedEverywhere(k) {
+		return nil
+	}
+	return cmp.Or(cli.CheckState(k, protocol.ActionScheduleKeyDeletion, "retiring it"), cli.CheckUnprotected(k))
+}
+
 // isLeftPending reports whether the key was already pending deletion and still has ciphertexts, as those of a departed
 // tenant. Such a key is only reported.
 func (r *retirement) isLeftPending() bool { return r.pendingUntil != "" && r.Ciphertexts > 0 }
@@ -131,7 +142,7 @@ func (f *retireFlags) deleteFromSet(ctx context.Context, k *cli.SetKey, r *retir
 	if r.isLeftPending() {
 		k.DeleteAt = r.pendingUntil
 		k.Done = fmt.Sprintf("unchanged: already pending deletion on %s, and still needed by %s",
-			cliout.FormatDate(k.DeleteAt), cliout.FormatCount(uint64(r.Ciphertexts), "ciphertext", "ciphertexts"))
+			cliout.FormatDate(k.DeleteAt), formatCiphertexts(r.Ciphertexts))
 		return nil
 	}
 	if k.Key.DeleteAt == "" && r.elsewhere != nil {
