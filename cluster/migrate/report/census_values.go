@@ -29,6 +29,10 @@ func (c *Census) AddValue(ctx context.Context, column string, value []byte, rowN
 	switch {
 	case isCompressed && err == nil:
 		isArchive = c.values.WasContainer()
+		if c.blobs == before { // a header or a skippable frame is not part of the content
+			c.values.Reset()
+			c.values.Scan(value)
+		}
 	case err == nil, isPacked(err): // the rest may be stored without compression, or the first bytes matched by chance
 		c.values.Reset()
 		c.values.Scan(value)

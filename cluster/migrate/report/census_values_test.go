@@ -3,6 +3,7 @@ package report
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"testing"
@@ -26,9 +27,11 @@ func TestAddValueCountsMatchesAndArchives(t *testing.T) {
 	add("a", gzipped(bytes.Repeat(tink, 9)), 9)
 	add("c", slices.Concat([]byte("\x1f\x8b\x08\xff"), prose), 0)
 	add("d", slices.Concat([]byte("SQLite format 3\x00"), prose), 0)
+	skippableFrame := binary.LittleEndian.AppendUint32([]byte("\x50\x2a\x4d\x18"), uint32(len(tink)))
+	add("e", slices.Concat(skippableFrame, tink), 1)
 	c.Finish()
 	got := fmt.Sprint(c.Rows, c.Unknown, c.Kinds.Archives.Names, c.Counts[0].Rows.Names, c.Regions)
-	if want := "3 1 [d: 7] [a: 7] [{cn-local-1 10}]"; got != want {
+	if want := "4 1 [d: 7] [a: 7] [{cn-local-1 11}]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	if n := testing.AllocsPerRun(10, func() { add("c", prose, 0) }); n != 0 {

@@ -90,8 +90,8 @@ func (m *mySQL) listColumns(ctx context.Context, schema string, tables []catalog
 		}
 		return nil
 	}, `
-SELECT table_name, column_name, column_key = 'PRI', data_type <> 'json' AND COALESCE(character_maximum_length, 0) < ?,
-	data_type IN ('binary', 'varbinary')
+SELECT table_name, column_name, column_key = 'PRI' AND COALESCE(generation_expression, '') <> 'ROW END',
+	data_type <> 'json' AND COALESCE(character_maximum_length, 0) < ?, data_type IN ('binary', 'varbinary')
 FROM information_schema.columns WHERE table_schema = ? ORDER BY ordinal_position`, minValueBytes, schema)
 }
 
@@ -115,6 +115,9 @@ func (m *mySQL) noteDenials(ctx context.Context, schema, user string, tables []c
 			continue
 		}
 		for j, c := range t.columns {
+			if c.isShort && !c.isKey {
+				continue
+			}
 			allowed, err := m.isAllowed(ctx, "SELECT "+c.value+" FROM "+t.quoted+" WHERE FALSE")
 			if err != nil {
 				return nil, err

@@ -13,7 +13,8 @@ import (
 // too short, so an unknown type is searched.
 //
 // A partition is read through its root, because a grant on the root does not extend to it. It is listed by itself only
-// if it is foreign, if it is being detached, or if the user may read more of it than of the root.
+// if it is foreign, if it is being detached, or if the user may read more of it than of the root. The latter includes a
+// root whose statement can fail at another partition: a foreign one, or an unlogged one on a replica.
 const postgresCatalog = `
 SELECT n.nspname, c.relname, format('%I.%I', n.nspname, c.relname), c.oid::regclass::text, c.relkind::text,
 	row_security_active(c.oid), CASE WHEN NOT has_schema_privilege(n.oid, 'USAGE') THEN quote_ident(n.nspname) ELSE '' END,
@@ -31,15 +32,17 @@ WHERE CASE
 	WHEN NOT c.relispartition OR c.relkind = 'f' THEN TRUE
 	WHEN EXISTS (SELECT FROM pg_inherits AS i WHERE inhrelid = c.oid AND to_jsonb(i) @> '{"inhdetachpending": true}') THEN TRUE
 	ELSE c.relkind = 'r' AND has_column_privilege(c.oid, a.attnum, 'SELECT') AND (row_security_active(root.oid)
-		OR NOT has_column_privilege(root.oid, a.attname::text, 'SELECT') OR NOT has_schema_privilege(root.relnamespace, 'USAGE'))
+		OR NOT has_column_privilege(root.oid, a.attname::text, 'SELECT') OR NOT has_schema_privilege(root.relnamespace, 'USAGE')
+		OR root.oid IN (SELECT pg_partition_root(oid) FROM pg_class
+			WHERE relispartition AND (relkind = 'f' OR relpersistence = 'u' AND pg_is_in_recovery())))
 	END
 ORDER BY 1, 2, a.attnum`
 
 func (p *postgres) readCatalog(ctx context.Context, c *Coverage, _ *layout) (tables []catalogTable, _ error) {
-	var hasLargeObjects bool
+	var hasLargeObjects, isUTF8 bool
 	err := p.pool.QueryRowContext(
-		ctx, "SELECT quote_ident(current_user), EXISTS (SELECT FROM pg_largeobject_metadata)",
-	).Scan(&c.User, &hasLargeObjects)
+		ctx, "SELECT quote_ident(current_user), EXISTS (SELECT FROM pg_largeobject_metadata), getdatabaseencoding() = 'UTF8'",
+	).Scan(&c.User, &hasLargeObjects, &isUTF8)
 	if err != nil {
 		return nil, err
 	}
@@ -63,6 +66,9 @@ func (p *postgres) readCatalog(ctx context.Context, c *Coverage, _ *layout) (tab
 		column.isDenied = !mayRead || deniedSchema != ""
 		column.value = quoteName(column.name, postgresQuote)
 		column.text = column.value + "::text"
+		if !isUTF8 { // the server would fail at text that it cannot convert, so take the bytes as they are stored
+			column.text = "convert_to(" + column.text + ", 'SQL_ASCII')"
+		}
 		if !isBinary {
 			column.value = column.text
 		}

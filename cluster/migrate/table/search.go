@@ -149,6 +149,9 @@ func (s *Search) addTable(t catalogTable, excluded map[string]bool, named *Table
 	if t.from == "" {
 		return
 	}
+	if len(denied) > 0 && !slices.ContainsFunc(t.columns, func(c catalogColumn) bool { return !c.isDenied }) {
+		denied = []string{name}
+	}
 	for _, place := range denied {
 		s.Hidden = append(s.Hidden, HiddenPlace{Name: place, Reason: reasonDenied, Grant: t.grant})
 	}

@@ -5,8 +5,10 @@ package e2e
 import (
 	"bytes"
 	"compress/gzip"
+	"database/sql"
 	"encoding/base64"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -166,6 +168,9 @@ func TestRetireStopsAtWhatItCannotRead(t *testing.T) {
 		s.exec("GRANT SELECT (id, wrapped) ON TABLE_NAME TO " + user)
 		reader := strings.NewReplacer("meridian@", "reader@", "root@", "reader@").Replace(s.url())
 		want(clierr.ExitVerification, reader, named, "cannot be read", "GRANT SELECT ON")
+		if s.kind == "postgres" { // a table without any readable column is named once
+			want(clierr.ExitVerification, reader, named, "public.app_keys.note (", "public.app_keys_other (")
+		}
 		want(clierr.ExitOK, reader, named+"--allow-unreadable", "not read")
 		want(clierr.ExitOK, reader, named+"--exclude *", "all other columns", "--exclude '*'")
 		want(clierr.ExitUsage, s.url(), "--exclude absent", "matches no table")
@@ -197,6 +202,51 @@ func TestRetireStopsAtWhatItCannotRead(t *testing.T) {
 		s.exec("INSERT INTO app_keys_other VALUES (1, ?)", text)
 		want(clierr.ExitVerification, reader, "--allow-unreadable", "still needed")
 	})
+}
+
+// Something that fails a plain SELECT of a table must not hide that table's readable rows.
+func TestRetireSearchesAroundWhatPostgresRejects(t *testing.T) {
+	u := searchUser{startDatabase(t, "postgres"), startDev(t)}
+	key, blob := u.newKey()
+	text := base64.StdEncoding.EncodeToString(blob)
+	wantNeeded := func(db, place string) {
+		t.Helper()
+		out := u.retire(clierr.ExitVerification, key, db, "--allow-unreadable")
+		if !strings.Contains(out, "first in "+place) {
+			t.Errorf("the error does not name %s: %s", place, out)
+		}
+	}
+
+	u.exec("CREATE FOREIGN DATA WRAPPER broken")
+	u.exec("CREATE SERVER archive FOREIGN DATA WRAPPER broken")
+	u.exec("CREATE TABLE orders (year int, v text) PARTITION BY LIST (year)")
+	u.exec("CREATE TABLE recent PARTITION OF orders DEFAULT")
+	u.exec("INSERT INTO orders VALUES (2, ?)", text)
+	u.exec("CREATE FOREIGN TABLE archived PARTITION OF orders FOR VALUES IN (1) SERVER archive")
+	wantNeeded(u.url(), "public.recent.v")
+
+	// The name is in Latin-1, which the server cannot send to a client in UTF-8.
+	u.exec("CREATE DATABASE legacy TEMPLATE template0 ENCODING 'SQL_ASCII' LC_COLLATE 'C' LC_CTYPE 'C'")
+	legacyURL := strings.Replace(u.url(), "/postgres?", "/legacy?", 1)
+	legacy, err := sql.Open("pgx", legacyURL)
+	u.must(err)
+	_, err = legacy.ExecContext(t.Context(), `CREATE TABLE people AS SELECT E'Ren\xe9'::text AS name, '`+text+`'::text AS v`)
+	u.must(errors.Join(err, legacy.Close()))
+	wantNeeded(legacyURL, "public.people.v")
+}
+
+// MariaDB adds the end of a version's validity to the primary key, but a migration does not take it as a key.
+func TestCensusPrintsTheKeyOfAVersionedTable(t *testing.T) {
+	u := searchUser{startDatabase(t, "mariadb"), startDev(t)}
+	_, blob := u.newKey()
+	u.exec(`CREATE TABLE TABLE_NAME (id int PRIMARY KEY, v text, since timestamp(6) AS ROW START,
+		till timestamp(6) AS ROW END, PERIOD FOR SYSTEM_TIME (since, till)) WITH SYSTEM VERSIONING`)
+	u.exec("INSERT INTO TABLE_NAME (id, v) VALUES (1, ?)", base64.StdEncoding.EncodeToString(blob))
+	u.exec("DELETE FROM TABLE_NAME")
+	const want = "--table app.app_keys --key id --column v"
+	if out := u.run(clierr.ExitOK, "key", "census", "--db", u.url()); !strings.Contains(out, want) {
+		t.Errorf("the output lacks %q: %s", want, out)
+	}
 }
 
 // BenchmarkDatabaseCensus compares a census of a whole database with pg_dump into a pipe. Each row has about 3 KB of
