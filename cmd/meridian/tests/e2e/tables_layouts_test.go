@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -25,6 +26,7 @@ type valueLayout struct {
 	template string
 	encoding columnEncoding
 	escape   [2]string // a character, and how the application's JSON encoder writes it
+	keyBytes int       // of a data key, if not 32
 }
 
 func (l valueLayout) isJSON() bool { return strings.ContainsAny(l.template[:1], "{[") }
@@ -92,7 +94,10 @@ func newLayoutTable(
 	s.exec("CREATE TABLE TABLE_NAME (id int PRIMARY KEY, wrapped " + columnType + ")")
 	for id := 1; id <= layoutRows; id++ {
 		var key dataKey
-		params := map[string]string{"KeyId": "alias/demo", "NumberOfBytes": "33", "EncryptionContext": `{"tenant":"acme"}`}
+		params := map[string]string{
+			"KeyId": "alias/demo", "NumberOfBytes": fmt.Sprint(cmp.Or(layout.keyBytes, 32)),
+			"EncryptionContext": `{"tenant":"acme"}`,
+		}
 		_, err := clients[m.from].Call(t.Context(), "GenerateDataKey", params, &key)
 		s.must(err)
 		blob, err := base64.StdEncoding.DecodeString(key.CiphertextBlob)
@@ -295,7 +300,8 @@ func checkLayoutLimits(t *testing.T, m tableMigration, clients map[string]*clien
 		l.finish(l.command("rollback", "j", tenant...), clierr.ExitOK)
 	})
 	t.Run("a longer value must fit", func(t *testing.T) {
-		l := create(t, "KEY:data", "text")
+		// The Base64 of these ciphertexts has no padding, so it grows in the new region.
+		l := newLayoutTable(t, m, clients, valueLayout{template: "KEY:data", encoding: columnEncodings[0], keyBytes: 31}, "text")
 		flags := extract(l)
 		alter := "ALTER TABLE TABLE_NAME MODIFY wrapped varchar(%d)"
 		if l.server.kind == "postgres" {
