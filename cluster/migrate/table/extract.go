@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"meridian/crypto/blobtext"
 )
@@ -22,9 +23,10 @@ var errMalformed = errors.New("an SQL expression fails on this row, as a cast of
 // extractor is the SQL of a dialect for a ciphertext inside a larger value.
 type extractor interface {
 	// extract returns the SQL for one text with three parts, separated by spaces: the length of a column, its length
-	// without the ciphertext, and the ciphertext as the column spells it. The text is NULL if the expression is.
+	// without the ciphertext, and the ciphertext as the column spells it. The text is NULL if the expression is. Both
+	// lengths are equal if the expression cuts off padding, which would not fit a new ciphertext of another length.
 	extract(outer column, expression string) string
-	// literal returns a string constant that means the same under all settings.
+	// literal returns a string constant that means the same under all settings. It names a line end or tab by its code.
 	literal(text string) string
 }
 
@@ -144,7 +146,9 @@ func (t *Table) noteDocuments(total int64, rows int) {
 // extract evaluates the column and the expression once. The subquery is in the select list, because a locking read
 // would not evaluate a lateral one again for a row that has just changed.
 func (p *postgres) extract(outer column, expression string) string {
-	return fmt.Sprintf(`(SELECT length(document) || ' ' || length(replace(document, spelled, '')) || ' ' || left(spelled, %d)
+	return fmt.Sprintf(`(SELECT length(document) || ' ' ||
+	length(CASE WHEN strpos(document, spelled || '=') > 0 THEN document ELSE replace(document, spelled, '') END) ||
+	' ' || left(spelled, %d)
 FROM (SELECT document, %s AS spelled
 	FROM (SELECT %s::text COLLATE "C" AS document, btrim(%s::text COLLATE "C", E'" \r\n') AS found OFFSET 0) AS a
 	OFFSET 0) AS b)`, maxColumnBytes+1, spelledIn("document", "found", p.literal), outer.sql, expression)
@@ -157,17 +161,23 @@ func (p *postgres) splice(before, after string) string {
 
 func (p *postgres) literal(text string) string {
 	quoted := "'" + strings.ReplaceAll(text, "'", "''") + "'"
-	if strings.Contains(text, `\`) {
+	switch {
+	case len(text) == 1 && unicode.IsControl(rune(text[0])):
+		return fmt.Sprintf("chr(%d)", text[0])
+	case strings.Contains(text, `\`):
 		return "E" + strings.ReplaceAll(quoted, `\`, `\\`)
 	}
 	return quoted
 }
 
 func (m *mySQL) extract(outer column, expression string) string {
-	return fmt.Sprintf(
-		"CONCAT(CHAR_LENGTH(%[1]s), ' ', CHAR_LENGTH(REPLACE(%[1]s, %[2]s, '')), ' ', LEFT(%[2]s, %d))",
-		outer.sql, spelledIn(outer.sql, m.trimmed(expression), m.literal), maxColumnBytes+1,
+	found := m.trimmed(expression)
+	spelled := spelledIn(outer.sql, found, m.literal)
+	rest := fmt.Sprintf(
+		"IF(POSITION(CONCAT(%[2]s, '=') IN %[1]s), CHAR_LENGTH(%[1]s), CHAR_LENGTH(REPLACE(%[1]s, %[3]s, '')))",
+		outer.sql, found, spelled,
 	)
+	return fmt.Sprintf("CONCAT(CHAR_LENGTH(%s), ' ', %s, ' ', LEFT(%s, %d))", outer.sql, rest, spelled, maxColumnBytes+1)
 }
 
 // trimmed returns the SQL for an expression without quotes and a final line end, in a collation that suits any column.
@@ -190,7 +200,8 @@ func (m *mySQL) splice(after string) string {
 }
 
 func (m *mySQL) literal(text string) string {
-	if strings.ContainsAny(text, `\?`) { // the driver takes any question mark for a parameter
+	// The driver takes any question mark for a parameter.
+	if strings.ContainsAny(text, `\?`) || strings.ContainsFunc(text, unicode.IsControl) {
 		return fmt.Sprintf("_utf8mb4 X'%X'", text)
 	}
 	return "'" + strings.ReplaceAll(text, "'", "''") + "'"

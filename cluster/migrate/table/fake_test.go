@@ -126,7 +126,7 @@ func (f *fake) swap(_ context.Context, changes []change, guarded bool) ([]swapSt
 		}
 	}
 	if len(altered) > 0 {
-		return nil, &alteredError{altered}
+		return nil, &alteredError{columns: altered}
 	}
 	applied := make([]swapStatus, len(changes))
 	for i, c := range changes {

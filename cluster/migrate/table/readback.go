@@ -14,18 +14,24 @@ import (
 // alteredError means that rows, read back before the commit, were not as a write should have left them. The
 // transaction was rolled back.
 type alteredError struct {
-	columns map[string]string // by key: the quoted name of the column that differed
+	columns    map[string]string // by key: the quoted name of the column that differed
+	hasExtract bool
 }
 
 func (e *alteredError) Error() string {
-	return describeAltered(slices.Min(slices.Collect(maps.Values(e.columns))))
+	return e.describe(slices.Min(slices.Collect(maps.Values(e.columns))))
 }
 
-func describeAltered(column string) string {
-	return fmt.Sprintf(
+func (e *alteredError) describe(column string) string {
+	text := fmt.Sprintf(
 		"the write was rolled back, because column %s did not read back as expected; a trigger or rule must not discard "+
 			"the write, or change a row's key, ciphertext or encryption context", column,
 	)
+	if e.hasExtract {
+		text += ". Also, --extract must select a new ciphertext of any length, and a value of MySQL's JSON type must " +
+			"not repeat its ciphertext"
+	}
+	return text
 }
 
 // lockedChange is a change with its row, as the transaction found it when it took the lock.
@@ -65,7 +71,7 @@ func (d *sqlDatabase) updateAndReadBack(ctx context.Context, tx *sql.Tx, locked 
 		}
 	}
 	if len(altered) > 0 {
-		return &alteredError{altered}
+		return &alteredError{columns: altered, hasExtract: d.expression != ""}
 	}
 	return nil
 }

@@ -29,7 +29,10 @@ func (t *Table) row(r record, number int64) *rowfile.Row {
 	case r.size <= 0 && hasExtract:
 		row.Reject(rowfile.CodeNoBlob, "--extract finds nothing in this row; exclude such rows with --where")
 	case r.rest == r.outer && hasExtract:
-		row.Reject(rowfile.CodeNoBlob, "the result of --extract is not a literal part of the column, so it cannot be replaced")
+		row.Reject(
+			rowfile.CodeNoBlob, "the result of --extract is not a literal part of the column, or lacks the padding (=) "+
+				"that follows it there, so it cannot be replaced",
+		)
 	case t.layout.needsExtract:
 		row.Reject(rowfile.CodeNoBlob, "a column of this type can move only with --extract")
 	case r.size < 0:

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"meridian/cluster/migrate/rowfile"
 	"meridian/crypto"
+	"meridian/crypto/blobtext"
 )
 
 // suggester is the SQL of a dialect that a plan prints for people to use.
@@ -30,11 +32,16 @@ type jsonStep struct {
 
 var (
 	// encodedWord matches Base64 or hexadecimal that is long enough for a ciphertext, also in several lines.
-	encodedWord = regexp.MustCompile(`[\w+/-]{60,}(?:\n[\w+/-]+)*={0,2}`)
-	// assignedName matches the end of a text like NAME=. The sign alone would also split the ciphertext's padding.
-	assignedName = regexp.MustCompile(`\w+=$`)
-	number       = regexp.MustCompile(`\b\d{2,9}\b`)
-	simpleName   = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+	encodedWord = regexp.MustCompile(`(?:[\w+/-]{60,76}(?:\n[\w+/-]+)+|[\w+/-]{60,})={0,2}`)
+	// escapedDigit matches the start of a text that continues a word with an escape of a URL, JSON or XML.
+	escapedDigit = regexp.MustCompile(`^(?i:%(?:25)?(?:2b|2f|3d)|\\+(?:/|u002b|u002f|u003d)|&#)`)
+	// assignedName matches a name at the end of a text, as a query string, YAML or JSON has it before a value. Its last
+	// character alone would split the ciphertext's padding, or occur a different number of times in each row.
+	assignedName = regexp.MustCompile(`\w+(?:=|: |": ?")$`)
+	// foreignWord matches a ciphertext of Vault, or one of AWS KMS by the start that these have in practice.
+	foreignWord = regexp.MustCompile(`vault:v\d+:[\w+/]{38,}={0,2}|\bAQ[EI][CD]AH[\w+/-]{60,}={0,2}`)
+	number      = regexp.MustCompile(`\b\d{2,9}\b`)
+	simpleName  = regexp.MustCompile(`^[A-Za-z_]\w*$`)
 )
 
 // Suggester finds the values of [Spec.Extract] that fit the rows of a table.
@@ -60,17 +67,21 @@ func (s *Suggester) Expressions(value []byte) (found []string) {
 	var document any
 	isJSON := json.Unmarshal(value, &document) == nil
 	if _, isString := document.(string); !isJSON || isString && !s.layout.needsExtract {
-		text := s.column
-		if s.layout.needsExtract { // an array
-			text += "::text"
+		switch {
+		case !s.layout.needsExtract:
+			return s.inText(s.column, string(value), value)
+		case strings.HasPrefix(s.sql.outer.kind, "_"): // an array
+			return s.inText(s.column+"::text", string(value), value)
 		}
-		return s.inText(text, string(value), value)
+		return nil // only the first part of a large document
 	}
 	var walk func(node any, path []jsonStep)
 	walk = func(node any, path []jsonStep) {
 		switch node := node.(type) {
 		case string:
-			if len(node) >= minValueBytes {
+			if blobtext.IsVault([]byte(node)) { // in a longer text, its colons would be taken for separators
+				found = append(found, s.sql.jsonText(s.column, path))
+			} else if len(node) >= minValueBytes {
 				found = append(found, s.inText(s.sql.jsonText(s.column, path), node, value)...)
 			}
 		case []any:
@@ -92,10 +103,11 @@ func (s *Suggester) inText(sql, text string, value []byte) (found []string) {
 	for _, at := range encodedWord.FindAllStringIndex(text, -1) {
 		before, word, after := text[:at[0]], text[at[0]:at[1]], strings.TrimRight(text[at[1]:], "\n")
 		blob, _, err := rowfile.ParseFile([]byte(word))
-		if err != nil {
+		if err != nil || escapedDigit.MatchString(after) {
 			continue
 		}
-		if _, err := crypto.ParseBlob(blob); err != nil || storesLength(value, before, len(word), len(blob)) {
+		_, err = crypto.ParseBlob(blob)
+		if err != nil && foreignWord.FindString(word) != word || storesLength(value, before, len(word), len(blob)) {
 			continue
 		}
 		expression := sql
@@ -103,15 +115,30 @@ func (s *Suggester) inText(sql, text string, value []byte) (found []string) {
 		if start == "" && before != "" {
 			start = string([]rune(before)[len([]rune(before))-1:])
 		}
+		if strings.Contains(word, "\n") && (start == "\n" || strings.HasPrefix(after, "\n")) {
+			continue // a line end would also split the word
+		}
 		if start != "" {
 			expression = s.sql.field(expression, start, strings.Count(before, start)+1)
 		}
 		if after != "" && !strings.HasPrefix(after, start) || after != "" && start == "" {
 			expression = s.sql.field(expression, string([]rune(after)[:1]), 1)
 		}
-		found = append(found, expression)
+		if expression != s.column {
+			found = append(found, expression)
+		}
 	}
 	return found
+}
+
+// ForeignBlobs returns the ciphertexts of Vault and AWS KMS that it recognizes in a value.
+func ForeignBlobs(value []byte) (blobs [][]byte) {
+	for _, word := range foreignWord.FindAll(bytes.ReplaceAll(value, []byte(`\/`), []byte("/")), -1) {
+		if blob, _, err := rowfile.ParseFile(word); err == nil {
+			blobs = append(blobs, blob)
+		}
+	}
+	return blobs
 }
 
 // storesLength reports whether a value has a number that may be the length of its ciphertext, as text or as bytes. The

@@ -124,7 +124,7 @@ func (t *Table) swapUnaltered(
 	}
 	for i, c := range changes {
 		if column, isAltered := altered.columns[c.Key]; isAltered {
-			results[i] = swapResult{rowErr: rowfile.RowErrorf(CodeDatabase, "%s", describeAltered(column))}
+			results[i] = swapResult{rowErr: rowfile.RowErrorf(CodeDatabase, "%s", altered.describe(column))}
 		}
 	}
 	return results, nil

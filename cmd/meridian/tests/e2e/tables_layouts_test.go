@@ -327,6 +327,17 @@ func checkLayoutLimits(t *testing.T, m tableMigration, clients map[string]*clien
 			t.Errorf("%d rows have moved, want none", moved)
 		}
 	})
+	t.Run("an expression must not cut the padding", func(t *testing.T) {
+		l := create(t, "KEY:data", "text")
+		cut := "SUBSTRING_INDEX(wrapped, '=', 1)"
+		if l.server.kind == "postgres" {
+			cut = "split_part(wrapped, '=', 1)"
+		}
+		l.finish(l.command("run", "j", append(tenant, "--extract", cut)...), clierr.ExitFailedRows)
+		if moved := l.check("a run that cuts the padding"); moved != 0 {
+			t.Errorf("%d rows have moved, want none", moved)
+		}
+	})
 	t.Run("a further ciphertext is named", func(t *testing.T) {
 		l := create(t, "KEY", "text")
 		l.server.exec(l.uncached("UPDATE TABLE_NAME SET wrapped = CONCAT('v1:', wrapped, ':', CAST(? AS char(200))) WHERE id = 2"), l.read(1))

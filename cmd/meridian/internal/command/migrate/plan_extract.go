@@ -121,7 +121,11 @@ func (r plannedRows) countFurther(ctx context.Context, values map[string][]byte)
 	for i, key := range r.sample.keys {
 		further = nil
 		scanner.Reset()
-		scanner.Scan(bytes.ReplaceAll(values[key], r.sample.own[i], []byte(" ")))
+		rest := bytes.ReplaceAll(values[key], r.sample.own[i], []byte(" "))
+		scanner.Scan(rest)
+		for _, blob := range table.ForeignBlobs(rest) {
+			further = append(further, &rowfile.Row{Blob: blob})
+		}
 		needed, err := r.transfer.CountNeedSource(ctx, further)
 		if err != nil {
 			return 0, err

@@ -33,8 +33,12 @@ func (f *runFlags) countOutdated(ctx context.Context, p *cliout.Printer, method 
 // still need the source, because the caller may disable the old key next. Any other run only warns of them.
 func (f *runFlags) reportRest(p *cliout.Printer) error {
 	if f.table.spec.Extract != "" {
-		defer p.Warn("This run has moved only the ciphertexts that --extract selects. Only a census proves that the move is "+
-			"complete: %s", shellWords("meridian", "key", "census", "--db", f.table.db))
+		proof := "Only a census proves that the move is complete"
+		if remote.IsExternal(f.method.regions.from) {
+			proof = "Search the values for others of the source before you disable its key. The census finds only Meridian's"
+		}
+		census := shellWords("meridian", "key", "census", "--db", f.table.db)
+		defer p.Warn("This run has moved only the ciphertexts that --extract selects. %s: %s", proof, census)
 	}
 	if f.checked == nil {
 		return nil
