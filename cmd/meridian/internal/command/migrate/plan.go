@@ -167,7 +167,7 @@ func (v planView) failure() error {
 	}
 	err := fmt.Errorf("%d of %d rows would fail", v.Failing, v.Rows)
 	isNoBlob := func(f journal.Failure) bool { return f.Code == rowfile.CodeNoBlob }
-	if remote.IsExternal(v.from) && slices.ContainsFunc(v.Failures, isNoBlob) {
+	if remote.IsExternal(v.from) && v.Extract == nil && slices.ContainsFunc(v.Failures, isNoBlob) {
 		err = fmt.Errorf("%w; %s", err, external.EnvelopeAdvice)
 	}
 	return clierr.Fail(clierr.ExitFailedRows, err)
