@@ -32,8 +32,8 @@ or a user would lose Decrypt, and says what it could not check.
 For any source, it warns if a destination key has not reached its own partner or
 one of its replicas.`
 
-// maxAccessComparisons limits the pairs of keys whose policies and users are compared, because each comparison lists
-// all users. Regions are always compared.
+// maxAccessComparisons limits the pairs of keys whose policies and users are compared, because each comparison makes
+// the node read all users. Regions are always compared.
 const maxAccessComparisons = 1000
 
 // UserCheck returns warnings about the users that can decrypt under one key, but not under another.
