@@ -178,7 +178,7 @@ func (r *runner) checkOnce(ctx context.Context, mayHaveLost bool) (pass checkPas
 func (r *runner) nextUnskipped(ctx context.Context) (*rowfile.Row, error) {
 	for {
 		row, err := r.inPlace.Next(ctx)
-		if err != nil || len(r.cfg.Rules.Skip) == 0 || !r.cfg.Rules.Skip[blobKeyID(row.Blob)] {
+		if err != nil || !r.cfg.Rules.skips(row.Blob) {
 			return row, err
 		}
 	}

@@ -10,8 +10,34 @@ import (
 // Rules select rows to skip, change encryption contexts and decide the padding. The zero value changes nothing.
 type Rules struct {
 	Skip     map[string]bool // ids of source keys whose rows are left unchanged
+	Only     *Selection      // if not nil, the rows of all other keys are left unchanged too
 	Contexts ContextRules    // for rows that do not name a target context themselves
 	Padded   *bool           // whether new Base64 is padded if the rows do not show it; nil if unknown
+}
+
+// Selection names the only keys whose rows move.
+type Selection struct {
+	Keys map[crypto.KeyID]bool
+	// Destination is the region that the rows move to, or empty within one region. Its own rows count as kept.
+	Destination string
+}
+
+// Has reports whether the key with this id is selected.
+func (s *Selection) Has(key string) bool {
+	id, _ := crypto.ParseKeyID(key) // the zero id is never selected
+	return s.Keys[id]
+}
+
+// excludes reports whether a blob is neither under a selected key nor in the destination. A value that is not a blob
+// is not excluded, because it may be a corrupt row of a selected key.
+func (s *Selection) excludes(blob []byte) bool {
+	b, err := crypto.ParseBlob(blob)
+	return err == nil && !s.Keys[b.KeyID] && b.Region != s.Destination
+}
+
+// skips reports whether the rules leave the row with this blob unchanged.
+func (r Rules) skips(blob []byte) bool {
+	return len(r.Skip) > 0 && r.Skip[blobKeyID(blob)] || r.Only != nil && r.Only.excludes(blob)
 }
 
 // Apply applies the rules to a row. It sets Skip or Target, or rejects the row if its new context would be invalid. It
@@ -27,11 +53,9 @@ func (r Rules) Apply(row *rowfile.Row) {
 		row.Reject(rowfile.CodeNoBlob, "the value holds several ciphertexts; see docs/guides/migrate.md")
 		return
 	}
-	if len(r.Skip) > 0 {
-		if r.Skip[blobKeyID(row.Blob)] {
-			row.Skip = true
-			return
-		}
+	if r.skips(row.Blob) {
+		row.Skip = true
+		return
 	}
 	if row.Target != nil || len(r.Contexts) == 0 {
 		return

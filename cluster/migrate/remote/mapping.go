@@ -5,10 +5,18 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+
+	"meridian/cluster/migrate"
 )
 
 // Mapping assigns a destination key to each source key. Its rules are tried in order.
-type Mapping struct{ rules []mappingRule }
+type Mapping struct {
+	// Only, if not nil, has the keys whose rows move. The destination's rows under other keys are then kept without a
+	// lookup, because those keys may be deleted, or belong to another application.
+	Only *migrate.Selection
+
+	rules []mappingRule
+}
 
 // mappingRule maps the keys whose name matches from to the key named to. Each pattern has at most one star.
 type mappingRule struct {
@@ -124,7 +132,7 @@ func (m Mapping) targetWithinRegion(names []string) string {
 		if strings.EqualFold(r.from, names[0]) {
 			r.from = names[0]
 		}
-		target, matches := Mapping{[]mappingRule{r}}.Target(names)
+		target, matches := Mapping{rules: []mappingRule{r}}.Target(names)
 		if !matches {
 			continue
 		}

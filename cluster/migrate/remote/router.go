@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strings"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
@@ -245,6 +246,11 @@ func (u keyRef) name() string {
 // other blob is rejected unless the source can decrypt it.
 func (r *router) routeFromKey(ctx context.Context, row *rowfile.Row, ref keyRef) (route, *rowfile.RowError, error) {
 	found := route{source: ref.name()}
+	if only := r.mapping.Only; only != nil && ref.region == only.Destination && !only.Has(ref.key) {
+		found.target = ref.key
+		found.kept = true
+		return found, nil, nil
+	}
 	inSource, err := r.sourceHolds(ctx, ref)
 	if err != nil {
 		return found, nil, err
@@ -365,6 +371,10 @@ type targetKeys struct {
 func (t *targetKeys) resolve(ctx context.Context, name string) (string, *rowfile.RowError, error) {
 	find := func() (string, error) {
 		k, err := t.region.describeKey(ctx, name)
+		if rowErr, _ := SplitRowError(err); rowErr != nil && isDenied(rowErr) {
+			// A region does not reveal which keys exist to a caller with access to only some.
+			return "", rowfile.RowErrorf(rowErr.Code, "%s; or the key does not exist there", strings.TrimSuffix(rowErr.Reason, "."))
+		}
 		return k.ID, err
 	}
 	switch {

@@ -26,7 +26,8 @@ var everydayScripts = []string{
 	"backups", "cli_batch", "cli_export", "cli_failover", "cli_file_reencrypt", "cli_import", "cli_keys",
 	"cli_migrate_folder", "cli_migrate_redo", "cli_migrate_ways", "cli_replicas", "cli_retire", "cli_sign",
 	"cli_trust", "cli_users", "cli_versions", "dry_run_hosts", "login", "login_several", "migrate_new_key",
-	"migrate_within", "region_handover", "region_pair", "user_allow", "users_travel", "workload", "workload_export",
+	"migrate_tag", "migrate_within", "region_handover", "region_pair", "user_allow", "users_travel", "workload",
+	"workload_export",
 }
 
 // TestEverydayScripts tests the commands in the slow tier, which has no build tag. A copy of the test binary acts as

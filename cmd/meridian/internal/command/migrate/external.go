@@ -41,7 +41,7 @@ func (f *regionFlags) checkExternal(c *cobra.Command) error {
 		{f.fromVault(), "requires --from vault:MOUNT/KEY", []string{"col-associated-data", "vault-context", "vault-associated-data"}},
 		{strings.HasPrefix(f.from, rowfile.AWSPrefix), "requires a source aws:REGION", []string{"aws-instance-metadata"}},
 		{isExternal, "requires --from vault:MOUNT/KEY or --from aws:REGION", []string{"col-source-key", "source-key-column"}},
-		{!isExternal, "applies only if the source is a region", []string{"skip-key", "transport-key", "open"}},
+		{!isExternal, "applies only if the source is a region", []string{"skip-key", "tag", "transport-key", "open"}},
 	} {
 		if at := slices.IndexFunc(rule.flags, c.Flags().Changed); at >= 0 && !rule.fits {
 			return clierr.UsageError("--%s %s", rule.flags[at], rule.reason)

@@ -65,6 +65,7 @@ type methodFlags struct {
 	allowPlaintext bool
 	contexts       []string
 	skip           []string
+	tags           []string
 	rate           int
 	padding        string
 }
@@ -95,6 +96,10 @@ func (f *methodFlags) addTo(c *cobra.Command) {
 		"rule for the encryption context of every new ciphertext: `NAME=VALUE` sets an entry, NAME removes it",
 	)
 	fl.StringArrayVar(&f.skip, "skip-key", nil, "source `KEY` whose rows are left unchanged")
+	fl.StringArrayVar(
+		&f.tags, "tag", nil,
+		"move only the rows under the source's keys with the tag `NAME=VALUE` (repeatable; all must match)",
+	)
 	fl.IntVar(&f.rate, "rate", 0, "most `ROWS` per second that the source is asked to decrypt; 0 means no limit")
 	fl.StringVar(
 		&f.padding, "base64-padding", "",
@@ -252,6 +257,12 @@ func (f *methodFlags) connectRegions(
 	w.from = from.Service
 	w.to = regions[len(regions)-1]
 	w.closers = []func(){from.Close, w.to.Close}
+	if len(f.tags) > 0 {
+		if err := f.selectTagged(ctx, p, from, w); err != nil {
+			return clierr.Wrap(err, "--tag in %s: ", from.ID)
+		}
+		mapping.Only = w.rules.Only
+	}
 	ctx, cancel := f.regions.startContext(ctx)
 	defer cancel()
 	if err := f.regions.identify(ctx, regions...); err != nil {

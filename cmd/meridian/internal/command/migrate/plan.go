@@ -56,7 +56,7 @@ With --db it also checks that the table is writable, and that the new
 ciphertexts fit the column. If they are inside JSON or a longer string, it prints
 the --extract that selects them. For that, it reads a sample of whole values.
 
-Exits with code 7 if any row would fail.` + comparisonHelp + externalHelp,
+Exits with code 7 if any row would fail.` + tagHelp + comparisonHelp + externalHelp,
 		Example: `  meridian migrate plan keys.jsonl --from cn-local-1 --to cn-local-2
   meridian migrate plan --dir keys --glob '*.dek' --from cn-local-1 --to cn-local-2 --list-bad`,
 		Args: f.chooseSource,

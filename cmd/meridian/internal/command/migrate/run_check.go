@@ -12,18 +12,21 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
-// countOutdated finds a rotation during a run that does not read its rows back, or between two of its starts.
-func (f *runFlags) countOutdated(ctx context.Context, p *cliout.Printer, method *remote.ReEncrypt) {
-	if f.toStdout() { // there is no journal
+// countLeftBehind is the final check of a run that does not read its rows back. From the journal, it finds the rows of
+// a key that was rotated during the run, or that was rotated or tagged between two of its starts.
+func (f *runFlags) countLeftBehind(ctx context.Context, p *cliout.Printer, w *transfer) {
+	method, isWithinRegion := w.plannableMethod.(*remote.ReEncrypt)
+	if f.toStdout() || !isWithinRegion && w.rules.Only == nil { // a run to standard output has no journal
 		return
 	}
 	_, history, err := journal.Read(f.journalPath())
 	var check migrate.Check
-	if err == nil {
+	if err == nil && isWithinRegion {
 		check.NeedSource, err = method.CountOutdated(ctx, history.Groups)
 	}
+	check.NeedSource += countSkippedEarlier(w.rules, history.Groups)
 	if err != nil {
-		p.WarnAlways("It was not checked whether a key was rotated during the run: %v", err)
+		p.WarnAlways("It was not checked whether a key was rotated or tagged during the run: %v", err)
 	} else if check.NeedSource > 0 {
 		f.checked = &check
 	}
