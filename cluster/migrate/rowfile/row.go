@@ -39,7 +39,7 @@ type Row struct {
 	Source any    // private data that the format needs to write the row
 }
 
-// OuterValue has the length of a value in characters, with and without the ciphertext inside it.
+// OuterValue has the length of a value, with and without the ciphertext inside it, in the unit of its column's limit.
 type OuterValue struct{ Length, Rest int64 }
 
 // MemoryBytes returns the approximate memory that the row holds.

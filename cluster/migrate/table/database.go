@@ -78,7 +78,8 @@ type record struct {
 	source  textValue   // the source key
 	entries []textValue // as in [Spec.Entries]
 	meets   bool        // the row meets the condition
-	// With [Spec.Extract], outer is the length of the whole column in characters, and rest its length without the blob.
+	// With [Spec.Extract], outer is the length of the whole column, and rest its length without the blob. They count
+	// characters, or bytes if the column has no limit.
 	outer, rest int64
 	isMalformed bool // see errMalformed
 	keyIndex    int  // index of the key by which find found it

@@ -146,12 +146,16 @@ func (t *Table) noteDocuments(total int64, rows int) {
 // extract evaluates the column and the expression once. The subquery is in the select list, because a locking read
 // would not evaluate a lateral one again for a row that has just changed.
 func (p *postgres) extract(outer column, expression string) string {
-	return fmt.Sprintf(`(SELECT length(document) || ' ' ||
-	length(CASE WHEN strpos(document, spelled || '=') > 0 THEN document ELSE replace(document, spelled, '') END) ||
-	' ' || left(spelled, %d)
+	length := "octet_length" // counting characters costs as much as converting JSONB to text
+	if outer.maxLen > 0 {
+		length = "length"
+	}
+	return fmt.Sprintf(`(SELECT %[1]s(document) || ' ' ||
+	%[1]s(CASE WHEN strpos(document, spelled || '=') > 0 THEN document ELSE replace(document, spelled, '') END) || ' ' ||
+	CASE WHEN octet_length(spelled) <= %[2]d THEN spelled ELSE left(spelled, %[2]d) END
 FROM (SELECT document, %s AS spelled
 	FROM (SELECT %s::text COLLATE "C" AS document, btrim(%s::text COLLATE "C", E'" \r\n') AS found OFFSET 0) AS a
-	OFFSET 0) AS b)`, maxColumnBytes+1, spelledIn("document", "found", p.literal), outer.sql, expression)
+	OFFSET 0) AS b)`, length, maxColumnBytes+1, spelledIn("document", "found", p.literal), outer.sql, expression)
 }
 
 // splice returns the SQL for the column with a new ciphertext. It casts to no type with a length, which would truncate.
