@@ -2,8 +2,12 @@ package cli
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
+
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // maxConcurrentCalls is large enough that a thousand keys in a distant region take less than a minute.
@@ -29,4 +33,30 @@ func Concurrently[T any](ctx context.Context, s *Session, items []T, do func(i i
 	}
 	_ = group.Wait() // errs holds the errors
 	return errs
+}
+
+// ConcurrentlyUntilError is like Concurrently, but returns the first error, which also cancels the other calls.
+func ConcurrentlyUntilError[T any](
+	ctx context.Context, s *Session, items []T, do func(ctx context.Context, i int, item T) error,
+) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	Concurrently(ctx, s, items, func(i int, item T) error {
+		if err := do(ctx, i, item); err != nil {
+			cancel(err)
+		}
+		return nil
+	})
+	return context.Cause(ctx)
+}
+
+// CountFailedKeys returns an error that counts the failures among the results of several keys, or nil if there is none.
+// Its exit code is that of the first failure.
+func CountFailedKeys(errs []error) error {
+	failures := slices.DeleteFunc(slices.Clone(errs), func(err error) bool { return err == nil })
+	if len(failures) == 0 {
+		return nil
+	}
+	return clierr.Fail(clierr.ExitCode(failures[0]), fmt.Errorf(
+		"%d of %d keys failed; remove the cause, then repeat the command", len(failures), len(errs)))
 }

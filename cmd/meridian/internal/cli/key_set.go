@@ -18,7 +18,7 @@ import (
 	"meridian/cmd/meridian/internal/kms"
 )
 
-// KeySet is the keys of a command that changes several, and its result.
+// KeySet is the keys of a command, and its result.
 type KeySet struct {
 	Keys []*SetKey `json:"keys"`
 
@@ -31,7 +31,9 @@ type KeySet struct {
 type SetKey struct {
 	ID       string             `json:"key_id"` // the argument, if the key was not found
 	Aliases  []string           `json:"aliases,omitempty"`
-	Done     string             `json:"done,omitempty"` // "disabled", "would be disabled", ...
+	Done     string             `json:"done,omitempty"`           // "disabled", "would be disabled", ...
+	Note     string             `json:"note,omitempty"`           // explains Done
+	Version  string             `json:"key_version_id,omitempty"` // the version that a rotation has created
 	Error    string             `json:"error,omitempty"`
 	DeleteAt string             `json:"delete_at,omitempty"`
 	Regions  []kms.RegionResult `json:"regions,omitempty"`
@@ -40,7 +42,19 @@ type SetKey struct {
 
 	Key     kms.Key  `json:"-"`
 	Session *Session `json:"-"` // turns to this key's home, whatever the homes of the others
+	Ref     string   `json:"-"` // the key as the user has named it, once Find has run
+	IsAlone bool     `json:"-"` // the command has one argument, and no --tag
 	err     error
+}
+
+// Err returns the error with which the key has failed, or nil.
+func (k *SetKey) Err() error { return k.err }
+
+// Find describes the key.
+func (k *SetKey) Find(ctx context.Context) (err error) {
+	k.Ref, k.Key, err = k.Session.Find(ctx, k.ID)
+	k.ID = cmp.Or(k.Key.ID, k.ID)
+	return err
 }
 
 // AddKeySetFlag declares --tag.
@@ -74,12 +88,20 @@ func ParseTagFilter(pairs []string, allowsAnyValue bool) (tags []kms.Tag, _ erro
 
 // FindKeys describes the keys that refs name, or that have all the tags. A key that cannot be described has failed.
 func (s *Session) FindKeys(ctx context.Context, refs, tags []string) (*KeySet, error) {
+	return s.SelectKeys(ctx, refs, tags, func(ctx context.Context, k *SetKey) error { return k.Find(ctx) })
+}
+
+// SelectKeys is like FindKeys, but looks up each key with find, which replaces k.ID by the key's id. The error of a key
+// that is alone is returned.
+func (s *Session) SelectKeys(
+	ctx context.Context, refs, tags []string, find func(context.Context, *SetKey) error,
+) (*KeySet, error) {
 	if (len(refs) == 0) == (len(tags) == 0) {
 		return nil, clierr.UsageError("name one or more keys, or pass --tag NAME=VALUE, but not both")
 	}
 	set := &KeySet{session: s, isTagged: len(tags) > 0}
 	for _, ref := range refs {
-		k := &SetKey{ID: ref}
+		k := &SetKey{ID: ref, Session: s, IsAlone: len(refs) == 1}
 		if kms.IsAliasRef(ref) {
 			k.Aliases = []string{ref}
 		}
@@ -90,16 +112,19 @@ func (s *Session) FindKeys(ctx context.Context, refs, tags []string) (*KeySet, e
 			return nil, err
 		}
 	}
+	s.Silent = new(kms.SilentRegions)
+	if first := set.Keys[0]; first.IsAlone {
+		return set, find(ctx, first)
+	}
 	printer := *s.Printer
 	printer.Err = &distinctWriter{to: s.Err, seen: map[string]bool{}}
-	set.Each(ctx, func(_ int, k *SetKey) (err error) {
+	s.Pair.Warn = printer.WarnAlways
+	set.Each(ctx, func(_ int, k *SetKey) error {
 		own := *s
 		own.Printer = &printer
-		own.Pair = &kms.Pair{Own: s.Pair.Own, Partner: s.Pair.Partner, FollowsHome: s.Pair.FollowsHome, Warn: own.WarnAlways}
+		own.Client = *s.WithOwnHome()
 		k.Session = &own
-		_, k.Key, err = own.Find(ctx, k.ID)
-		k.ID = cmp.Or(k.Key.ID, k.ID)
-		return err
+		return find(ctx, k)
 	})
 	seen := map[string]bool{}
 	set.Keys = slices.DeleteFunc(set.Keys, func(k *SetKey) bool {
@@ -170,17 +195,16 @@ func (set *KeySet) Each(ctx context.Context, do func(i int, k *SetKey) error) {
 
 // Err returns nil if the set is complete and no key has failed. Its exit code is that of the first failure.
 func (set *KeySet) Err() error {
-	failed := slices.DeleteFunc(slices.Clone(set.Keys), func(k *SetKey) bool { return k.err == nil })
-	if len(failed) == 0 {
-		return set.incomplete
+	errs := make([]error, len(set.Keys))
+	for i, k := range set.Keys {
+		errs[i] = k.err
 	}
-	return errors.Join(clierr.Fail(clierr.ExitCode(failed[0].err), fmt.Errorf(
-		"%d of %d keys failed; remove the cause, then repeat the command", len(failed), len(set.Keys))), set.incomplete)
+	return errors.Join(CountFailedKeys(errs), set.incomplete)
 }
 
-// Confirm shows the keys that have not failed, and asks once. lines are label and value pairs.
+// Confirm shows the keys that remain to be changed, and asks once. lines are label and value pairs.
 func (set *KeySet) Confirm(f *ConfirmFlags, action string, lines ...string) error {
-	keys := slices.DeleteFunc(slices.Clone(set.Keys), func(k *SetKey) bool { return k.err != nil })
+	keys := slices.DeleteFunc(slices.Clone(set.Keys), func(k *SetKey) bool { return k.err != nil || k.Done != "" })
 	if len(keys) == 0 {
 		return nil
 	}
@@ -190,7 +214,7 @@ func (set *KeySet) Confirm(f *ConfirmFlags, action string, lines ...string) erro
 	return f.Prompt(&s, strconv.Itoa(len(keys)), action+" "+count, func(w io.Writer) {
 		var pairs []string
 		for _, k := range keys {
-			pairs = append(pairs, k.ID, strings.TrimSpace(k.Key.State+"  "+strings.Join(k.Aliases, ", ")))
+			pairs = append(pairs, k.ID, strings.TrimSpace(k.Key.State+"  "+strings.Join(k.Aliases, ", ")+"  "+k.Note))
 		}
 		cliout.Fields(w, pairs...)
 		fmt.Fprintln(w)
@@ -211,7 +235,7 @@ func (set *KeySet) ReportWith(ctx context.Context, result any, footer func(io.Wr
 	var deleted []string
 	var pairing *kms.Pairing
 	for _, k := range set.Keys {
-		if k.Key.DeleteAt != "" && k.Key.Pairing.IsPaired() {
+		if k.DeleteAt != "" && k.Key.DeleteAt != "" && k.Key.Pairing.IsPaired() {
 			deleted = append(deleted, k.ID)
 			pairing = k.Key.Pairing
 		}
@@ -228,6 +252,8 @@ func (set *KeySet) ReportWith(ctx context.Context, result any, footer func(io.Wr
 		outcome := cmp.Or(k.Done, "unchanged")
 		if k.err != nil && k.Done == "" {
 			outcome = "failed"
+		} else if k.Note != "" {
+			outcome += ": " + cliout.Printable(k.Note)
 		}
 		return []string{cliout.Printable(k.ID), cliout.Printable(strings.Join(k.Aliases, ", ")), outcome}
 	})

@@ -1,13 +1,25 @@
 package kms
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
+	"sync/atomic"
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/protocol"
 )
+
+// WithOwnHome returns a client that starts in its own region, and turns to a home independently of c. Each key of a set
+// needs one, because the keys may have different homes.
+func (c Client) WithOwnHome() *Client {
+	c.ownTurn = new(atomic.Bool)
+	return &c
+}
+
+// turn returns the flag that is set while the client's calls go to the partner.
+func (c *Client) turn() *atomic.Bool { return cmp.Or(c.ownTurn, &c.Pair.hasTurned) }
 
 // CanTurnTo reports whether the client may send changes to a region of its pair.
 func (c *Client) CanTurnTo(region string) bool {
@@ -22,7 +34,7 @@ func (c *Client) TurnTo(home string) bool {
 		return false
 	}
 	isPartner := home == c.Pair.Partner.ID
-	hasChanged := c.Pair.hasTurned.Swap(isPartner) != isPartner
+	hasChanged := c.turn().Swap(isPartner) != isPartner
 	if hasChanged {
 		c.RegionLog.forgetChecks()
 		c.Pair.Warn("this change needs its home region, so the command continues in %s.", home)
@@ -78,7 +90,7 @@ func (c *Client) sendToHome(p params, send func(*Client, params) (ResponseInfo, 
 		}
 		return send(c.in(r), p.withoutRegion())
 	}
-	current, other := c.Pair.regions()
+	current, other := c.regions()
 	info, err := sendTo(current)
 	rejection, isResponse := errors.AsType[*client.Error](err)
 	if !isResponse || rejection.Details.HomeRegion != other.ID {

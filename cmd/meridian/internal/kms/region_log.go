@@ -70,7 +70,7 @@ func (l *RegionLog) Writes() (written, checked []string) {
 // LatestRegion returns the region that last responded at the endpoints to which the client's calls go now, or "".
 func (c *Client) LatestRegion() (region string) {
 	conn := c.Conn
-	if c.ReachesPartner() && c.Pair.FollowsHome && c.Pair.hasTurned.Load() {
+	if c.ReachesPartner() && c.Pair.FollowsHome && c.turn().Load() {
 		conn = c.Pair.Partner.Conn
 	}
 	c.RegionLog.locked(func() { region = c.RegionLog.latest[conn] })

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -12,6 +13,7 @@ import (
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 )
 
@@ -115,21 +117,27 @@ command asks once in a terminal, goes on past a failure, and reports each key.
 		if err := f.CheckOptional(s); err != nil {
 			return err
 		}
-		if len(keys) > 1 {
-			return setChange{operation: opEnable, scope: scope, apply: (*kms.Client).EnableKey}.run(ctx, s, &f, keys, nil)
-		}
-		id, err := scope.findKey(ctx, s, keys[0], opEnable)
-		if err != nil {
-			return err
-		}
-		change, err := s.CheckOnlyIf(f.DryRun).WithReason(f.Reason).EnableKey(ctx, id, scope.value())
-		if err != nil {
-			return err
-		}
-		if f.DryRun && !s.Explain {
-			return scope.dryRun(ctx, s, id, opEnable)
-		}
-		return scope.print(s, change, changeResult{Done: "enabled", Key: id, State: "Enabled"}, "key "+id+" is enabled")
+		return keyChange{
+			action: opEnable.verb,
+			prepare: func(ctx context.Context, k *cli.SetKey) error {
+				if err := scope.findKey(ctx, k, opEnable); err != nil || k.IsAlone {
+					return err
+				}
+				return scope.checkState(k.Key, opEnable)
+			},
+			apply: func(ctx context.Context, k *cli.SetKey, writer *kms.Client) (printAlone, error) {
+				change, err := writer.EnableKey(ctx, k.ID, scope.value())
+				k.Done = "enabled"
+				k.Regions = change.Regions
+				return func() error {
+					if f.DryRun && !s.Explain {
+						return scope.dryRun(ctx, s, k.ID, opEnable)
+					}
+					result := changeResult{Done: k.Done, Key: k.ID, State: "Enabled"}
+					return scope.print(s, change, result, "key "+k.ID+" is enabled")
+				}, err
+			},
+		}.run(ctx, s, &f, keys, nil)
 	})
 	f.AddTo(c)
 	scope.addTo(c)
@@ -158,14 +166,7 @@ region's keys, so repeat the command in the partner for its --local keys.
 		ValidArgsFunction: v.CompleteKeyFlag,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, keys []string) error {
-		if len(keys) != 1 || len(tags) > 0 {
-			if err := f.Check(s); err != nil {
-				return err
-			}
-			change := setChange{operation: opDisable, scope: scope, apply: (*kms.Client).DisableKey}
-			return change.run(ctx, s, &f, keys, tags)
-		}
-		return confirmAndApply(ctx, s, &f, keys[0], destructiveChange{
+		return confirmAndApply(ctx, s, &f, keys, tags, destructiveChange{
 			scope:     &scope,
 			operation: opDisable,
 			outcome:   "disabled",
@@ -192,7 +193,7 @@ func newKeyDeleteCommand(v *cli.APICommand) *cobra.Command {
 	var scope scopeFlags
 	days := cli.DefaultDeletionDays
 	c := &cobra.Command{
-		Use:   "delete KEY",
+		Use:   "delete KEY...",
 		Short: "Schedule a key for deletion",
 		Long: `Schedules a key for deletion. The key becomes unusable immediately, and is
 deleted with its aliases after the waiting period (--days).
@@ -201,16 +202,22 @@ During the waiting period, "meridian key undelete" cancels the deletion. Root ca
 still restore the key for three more days. Then the region purges it, and all data
 encrypted under it is lost. Older backups still hold the key.
 
+For several keys, the command shows the set, asks once, goes on past a failure,
+and reports each key. It can be repeated: an earlier deletion keeps its date.
+There is no --tag. To delete the keys with a tag, use "meridian key retire".
+
 ` + scopeHelp,
 		Example: `  meridian key delete alias/payments --dry-run
   meridian key delete alias/payments --days 7 --yes --reason "service retired"`,
+		Args:              cobra.MinimumNArgs(1),
+		ValidArgsFunction: v.CompleteKeyFlag,
 	}
-	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, keys []string) error {
 		if days < cli.MinDeletionDays || days > cli.MaxDeletionDays {
 			return clierr.UsageError(
 				"--days is %d, but must be between %d and %d", days, cli.MinDeletionDays, cli.MaxDeletionDays)
 		}
-		return confirmAndApply(ctx, s, &f, key, destructiveChange{
+		return confirmAndApply(ctx, s, &f, keys, nil, destructiveChange{
 			scope:     &scope,
 			operation: opDelete,
 			outcome:   "waiting to be deleted",
@@ -249,71 +256,102 @@ type destructiveChange struct {
 	apply func(c *kms.Client, id string) (kms.StateChange, error)
 }
 
-// confirmAndApply checks that the key's state allows the change, previews the key, asks for confirmation, and then
+// confirmAndApply checks that each key's state allows the change, previews the keys, asks for confirmation, and then
 // applies the change. A dry run only checks that the caller may apply it.
 func confirmAndApply(
-	ctx context.Context,
-	s *cli.Session,
-	f *cli.ConfirmFlags,
-	ref string,
-	change destructiveChange,
+	ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, refs, tags []string, change destructiveChange,
 ) error {
 	if err := f.Check(s); err != nil {
 		return err
 	}
-	ref, k, err := s.Find(ctx, ref)
-	if err != nil {
-		return err
-	}
-	if change.deleteAt != "" {
-		s.WarnOfPartnerDefault(ctx, k)
-	}
-	describedIn := k.Region
-	var scope scopeFlags
-	if change.scope != nil {
-		scope = *change.scope
-		err = scope.check(ctx, s, &k, change.operation)
-	} else {
-		err = checkHome(ctx, s, &k)
-	}
-	if err != nil {
-		return err
-	}
-	if err := scope.checkState(k, change.operation); err != nil {
-		return err
-	}
-	if change.check != nil && !s.Explain {
-		if err := change.check(k); err != nil {
-			return err
-		}
-	}
-	if change.deleteAt != "" && k.Region != describedIn { // in the key's home, the partner is the region first called
-		s.WarnOfPartnerDefault(ctx, k)
-	}
-	if change.deleteAt != "" {
-		change.deleteAt = cmp.Or(k.DeleteAt, change.deleteAt) // a repeated deletion keeps its date
-		change.previewLines = append(change.previewLines, cli.DeletionFields(change.deleteAt)...)
-	}
+	scope := *cmp.Or(change.scope, &scopeFlags{})
+	action := change.operation.verb
 	prompt := change.prompt
 	if scope.everywhere {
+		action += ", in all regions,"
 		prompt += " in all its regions"
 	}
-	if err := f.Confirm(ctx, s, &k, ref, prompt, change.previewLines...); err != nil {
+	return keyChange{
+		action:  action,
+		preview: change.preview(change.deleteAt),
+		prepare: func(ctx context.Context, k *cli.SetKey) error { return change.prepare(ctx, k, scope) },
+		confirmAlone: func(ctx context.Context, k *cli.SetKey) error {
+			return f.Confirm(ctx, s, &k.Key, k.Ref, prompt, change.preview(change.deletionOf(k.Key))...)
+		},
+		apply: func(_ context.Context, k *cli.SetKey, writer *kms.Client) (printAlone, error) {
+			applied, err := change.apply(writer, k.ID)
+			if err != nil {
+				return nil, err
+			}
+			k.Done = change.outcome
+			k.Regions = applied.Regions
+			recordDeletion(k, change.deletionOf(k.Key))
+			return func() error {
+				if f.DryRun && !s.Explain {
+					return changeResult{Use: k.Key.Use}.printDryRun(s, change.operation.verb, scope.subject(k.Key))
+				}
+				result := changeResult{Done: k.Done, Key: k.ID, State: change.newState, DeleteAt: k.DeleteAt, Reason: f.Reason}
+				return scope.print(s, applied, result, fmt.Sprintf("key %s is %s", k.ID, change.outcome))
+			}, nil
+		},
+	}.run(ctx, s, f, refs, tags)
+}
+
+// prepare describes a key and checks that it allows the change. In a set, a key that is pending deletion is done,
+// unless the change is a global deletion, which may not have reached every region.
+func (c destructiveChange) prepare(ctx context.Context, k *cli.SetKey, scope scopeFlags) error {
+	if err := k.Find(ctx); err != nil {
 		return err
 	}
-	applied, err := change.apply(s.CheckOnlyIf(f.DryRun).WithReason(f.Reason), k.ID)
-	if err != nil {
-		return err
+	s := k.Session
+	isDeleted := cli.IsDeletedEverywhere(k.Key) || scope.here && k.Key.State == protocol.StatePendingDeletion
+	if !k.IsAlone && isDeleted && scope.checkState(k.Key, c.operation) != nil {
+		k.Done = "already waiting to be deleted"
+		k.DeleteAt = k.Key.DeleteAt
+		recordDeletion(k, c.deletionOf(k.Key))
+		return nil //nolint:nilerr // The state that forbids the change is the state that was asked for.
 	}
-	if f.DryRun && !s.Explain {
-		return changeResult{Use: k.Use}.printDryRun(s, change.operation.verb, scope.subject(k))
+	if c.deleteAt != "" {
+		s.WarnOfPartnerDefault(ctx, k.Key)
 	}
-	result := changeResult{
-		Done:     change.outcome,
-		Key:      k.ID,
-		State:    change.newState,
-		DeleteAt: change.deleteAt,
-		Reason:   f.Reason,
+	describedIn := k.Key.Region
+	var err error
+	if c.scope != nil {
+		err = scope.check(ctx, s, &k.Key, c.operation)
+	} else {
+		err = checkHome(ctx, s, &k.Key)
 	}
-	return scope.print(s, applied, result, fmt.Sprintf("key %s is %s", k.ID, change.outcome))
+	err = cmp.Or(err, scope.checkState(k.Key, c.operation))
+	if err == nil && c.check != nil && !s.Explain {
+		err = c.check(k.Key)
+	}
+	// In the key's home, the partner is the region first called.
+	if err == nil && c.deleteAt != "" && k.Key.Region != describedIn {
+		s.WarnOfPartnerDefault(ctx, k.Key)
+	}
+	return err
+}
+
+// deletionOf returns when the change deletes a key, or "" if it deletes none. A repeated deletion keeps its date.
+func (c destructiveChange) deletionOf(k kms.Key) string {
+	if c.deleteAt == "" {
+		return ""
+	}
+	return cmp.Or(k.DeleteAt, c.deleteAt)
+}
+
+// preview returns the label and value pairs of the preview. deleteAt is empty unless the change is a deletion.
+func (c destructiveChange) preview(deleteAt string) []string {
+	if deleteAt == "" {
+		return c.previewLines
+	}
+	return slices.Concat(c.previewLines, cli.DeletionFields(deleteAt))
+}
+
+// recordDeletion adds the dates of a deletion to a key's result, unless deleteAt is empty.
+func recordDeletion(k *cli.SetKey, deleteAt string) {
+	if deleteAt != "" {
+		k.DeleteAt = deleteAt
+		k.Note = "deleted on " + cliout.FormatDate(deleteAt) + ", purged on " + cli.PurgeDate(deleteAt) + " at the earliest"
+	}
 }

@@ -282,7 +282,7 @@ the root key.`,
   meridian key delete-material alias/own --yes --reason "contract ended"`,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
-		return confirmAndApply(ctx, s, &f, key, destructiveChange{
+		return confirmAndApply(ctx, s, &f, []string{key}, nil, destructiveChange{
 			operation: operation{protocol.ActionDeleteKeyMaterial, "delete the material of"},
 			apply:     func(c *kms.Client, id string) (kms.StateChange, error) { return c.DeleteKeyMaterial(ctx, id) },
 			outcome:   "without material",

@@ -143,32 +143,16 @@ func (f scopeFlags) checkState(k kms.Key, op operation) error {
 	return cli.CheckState(k, op.action, op.verb)
 }
 
-// findKey returns the id of a key after checking the flags against it. A key that is given by id or ARN passes if the
-// caller may not describe it, because the change itself needs no such permission. If such a key is not found, findKey
-// returns its reference with the error, because it may be soft-deleted.
-func (f scopeFlags) findKey(ctx context.Context, s *cli.Session, key string, op operation) (string, error) {
-	ref, err := s.KeyRef(ctx, key)
-	if err != nil {
-		return "", err
+// findKey looks up a key with describeIfAllowed, and checks the flags against it.
+func (f scopeFlags) findKey(ctx context.Context, k *cli.SetKey, op operation) error {
+	if err := describeIfAllowed(ctx, k); err != nil {
+		return err
 	}
-	isRequired := kms.IsAliasRef(ref)
-	if !isRequired {
-		s = s.Probe()
+	if op == opUndelete && f.here && k.Key.IsShared() && k.Key.MultiRegion.LastOrder == "delete" {
+		k.Session.WarnAlways("key %s stays disabled, and its other regions will still delete it. To undo that: %s",
+			k.ID, liftOrderCommand(k.ID, k.Key.MultiRegion))
 	}
-	k, err := s.Describe(ctx, ref)
-	switch {
-	case isRequired && err != nil:
-		return "", err
-	case cli.IsPermissionDenied(err):
-		return ref, nil
-	case err != nil:
-		return ref, err
-	}
-	if op == opUndelete && f.here && k.IsShared() && k.MultiRegion.LastOrder == "delete" {
-		s.WarnAlways("key %s stays disabled, and its other regions will still delete it. To undo that: %s",
-			k.ID, liftOrderCommand(k.ID, k.MultiRegion))
-	}
-	return k.ID, f.check(ctx, s, &k, op)
+	return f.check(ctx, k.Session, &k.Key, op)
 }
 
 // warnMaterialIsRegional warns that a change of a replicated key's imported material does not reach its other regions.

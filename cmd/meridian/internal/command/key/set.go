@@ -7,47 +7,82 @@ import (
 	"meridian/cmd/meridian/internal/kms"
 )
 
-// setChange enables or disables several keys. It goes on past a key that fails.
-type setChange struct {
-	operation operation // opEnable or opDisable
-	scope     scopeFlags
-	apply     func(*kms.Client, context.Context, string, kms.Scope) (kms.StateChange, error)
+// keyChange is a command that changes a set of keys. A single key is a set of one, with its own question and output.
+type keyChange struct {
+	action  string   // completes the question for several keys, such as "disable"
+	preview []string // label and value pairs that follow the list of keys
+	// prepare looks up and checks a key. It sets k.Done to leave the key unchanged, unless the key is alone.
+	prepare func(ctx context.Context, k *cli.SetKey) error
+	// confirmAlone asks about a single key. If it is nil, a single key needs no confirmation.
+	confirmAlone func(ctx context.Context, k *cli.SetKey) error
+	// apply changes a key through writer, which carries --reason and --dry-run, and records the result in k.
+	apply func(ctx context.Context, k *cli.SetKey, writer *kms.Client) (printAlone, error)
 }
 
-// run checks the keys, asks once, changes them, and reports each.
-func (c setChange) run(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, refs, tags []string) error {
-	set, err := s.FindKeys(ctx, refs, tags)
+// doneSkipped is the result of a key that a set leaves out. The key's note says why.
+const doneSkipped = "skipped"
+
+// printAlone prints the result of a command that was given a single key.
+type printAlone func() error
+
+// run checks the keys, asks once, changes them, and reports each. It goes on past a key that fails.
+func (c keyChange) run(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, refs, tags []string) error {
+	set, err := s.SelectKeys(ctx, refs, tags, c.prepare)
 	if err != nil {
 		return err
 	}
-	set.Each(ctx, func(_ int, k *cli.SetKey) error {
-		if c.operation == opDisable && cli.IsDeletedEverywhere(k.Key) {
-			k.Done = "already waiting to be deleted"
-			return nil
-		}
-		if err := c.scope.check(ctx, k.Session, &k.Key, c.operation); err != nil {
-			return err
-		}
-		return c.scope.checkState(k.Key, c.operation)
-	})
-	if err := set.Confirm(f, c.operation.verb); err != nil {
+	first := set.Keys[0]
+	if !first.IsAlone {
+		err = set.Confirm(f, c.action, c.preview...)
+	} else if c.confirmAlone != nil {
+		err = c.confirmAlone(ctx, first)
+	}
+	if err != nil {
 		return err
 	}
 	set.Each(ctx, func(_ int, k *cli.SetKey) error {
 		if k.Done != "" {
 			return nil
 		}
-		change, err := c.apply(k.Session.CheckOnlyIf(f.DryRun).WithReason(f.Reason), ctx, k.ID, c.scope.value())
-		if err != nil {
+		printResult, err := c.apply(ctx, k, k.Session.CheckOnlyIf(f.DryRun).WithReason(f.Reason))
+		switch {
+		case err != nil:
+			k.Done = ""
 			return err
-		}
-		k.Done = c.operation.verb + "d"
-		if f.DryRun {
+		case k.IsAlone:
+			return printResult()
+		case f.DryRun && k.Done != doneSkipped:
 			k.Done = "would be " + k.Done
 		}
-		k.Regions = change.Regions
 		return cli.CheckAllDone(k.Regions, "remove the cause, then repeat the command")
 	})
+	if first.IsAlone {
+		return first.Err()
+	}
 	set.CheckComplete(ctx) // last, so that it does not delay a revocation
 	return set.Report(ctx)
+}
+
+// describeIfAllowed looks up a key. A key that is given by id or ARN passes if the caller may not describe it, because
+// the change itself needs no such permission. k.Key then stays empty.
+func describeIfAllowed(ctx context.Context, k *cli.SetKey) error {
+	s := k.Session
+	ref, err := s.KeyRef(ctx, k.ID)
+	if err != nil {
+		return err
+	}
+	k.ID = ref
+	isRequired := kms.IsAliasRef(ref)
+	if !isRequired {
+		s = s.Probe()
+	}
+	described, err := s.Describe(ctx, ref)
+	switch {
+	case err == nil:
+		k.Key = described
+		k.ID = described.ID
+	case !isRequired && cli.IsPermissionDenied(err):
+		return nil
+	}
+	return err
 }

@@ -79,13 +79,15 @@ type retireFlags struct {
 	days       int
 
 	command *cli.APICommand
-	mu      sync.Mutex // guards unasked, and the opening of another region, which may refresh a login
-	unasked []string   // the regions that fetchUse has warned about
+	mu      sync.Mutex              // guards the next fields, and the opening of another region, which may refresh a login
+	unasked []string                // the regions that fetchUse has warned about
+	others  map[string]*cli.Session // by region id
 }
 
 // NewRetireCommand is `meridian key retire`.
 func NewRetireCommand(v *cli.APICommand) *cobra.Command {
 	f := &retireFlags{rows: rowFlags{columns: rowfile.DefaultColumns}, days: cli.DefaultDeletionDays, command: v}
+	f.others = map[string]*cli.Session{}
 	c := &cobra.Command{
 		Use:   "retire KEY... [--version VERSION] --census FILE...",
 		Short: "Delete a key that no ciphertext needs, or check one version",
@@ -140,6 +142,7 @@ leaves it out. So --exclude '*' checks that column alone.`,
 		if err := f.checkFlags(c); err != nil {
 			return err
 		}
+		defer f.closeOthers()
 		if len(refs) != 1 || len(f.tags) > 0 {
 			return retireSet(ctx, s, c, f, refs)
 		}
@@ -307,6 +310,7 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 	if err := checkNotRotated(ctx, s, r); err != nil {
 		return err
 	}
+	f.askAgain(s)
 	if err := f.checkIdle(ctx, s, k, r); err != nil {
 		return cmp.Or(s.Value(r, func(io.Writer) {}), err)
 	}

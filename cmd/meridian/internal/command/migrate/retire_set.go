@@ -102,6 +102,7 @@ func retireSet(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireF
 	if err := set.Confirm(&f.ConfirmFlags, "delete, in all regions,", preview...); err != nil {
 		return err
 	}
+	f.askAgain(s)
 	set.Each(ctx, func(i int, k *cli.SetKey) error {
 		if each[i].isLeftPending() {
 			return nil

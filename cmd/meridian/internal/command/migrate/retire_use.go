@@ -25,7 +25,7 @@ func (f *retireFlags) fetchUse(ctx context.Context, s *cli.Session, k kms.Key) (
 		if use.Unknown == "" && k.Pairing.IsPaired() && s.ReachesPartner() && slices.Contains(s.PartnerIDs(ctx), region) {
 			continue // it has just failed to respond
 		}
-		err := f.addUseIn(ctx, s, k, region, use)
+		err := s.Silent.Ask(region, func() error { return f.addUseIn(ctx, s, k, region, use) })
 		f.mu.Lock()
 		if err != nil && !slices.Contains(f.unasked, region) {
 			f.unasked = append(f.unasked, region)
@@ -39,15 +39,42 @@ func (f *retireFlags) fetchUse(ctx context.Context, s *cli.Session, k kms.Key) (
 func (f *retireFlags) addUseIn(ctx context.Context, s *cli.Session, k kms.Key, region string, use *kms.KeyUsage) error {
 	ctx, cancel := context.WithTimeout(ctx, cli.PreviewTimeout)
 	defer cancel()
-	f.mu.Lock()
-	other, err := f.command.OtherRegion(ctx, s, region)
-	f.mu.Unlock()
+	other, err := f.openOther(ctx, s, region)
 	if err != nil {
 		return err
 	}
-	defer other.Client.Close()
-	other.RegionLog = nil // the command does not act there
 	return other.Probe().AddRegionalKeyUsage(ctx, use, k, region)
+}
+
+// openOther returns the session for another region, which all keys share.
+func (f *retireFlags) openOther(ctx context.Context, s *cli.Session, region string) (*cli.Session, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if other := f.others[region]; other != nil {
+		return other, nil
+	}
+	other, err := f.command.OtherRegion(ctx, s, region)
+	if err != nil {
+		return nil, err
+	}
+	other.RegionLog = nil // the command does not act there
+	f.others[region] = other
+	return other, nil
+}
+
+// closeOthers closes the sessions of openOther. No key may be in progress.
+func (f *retireFlags) closeOthers() {
+	for _, other := range f.others {
+		other.Client.Close()
+	}
+	clear(f.others)
+}
+
+// askAgain makes the last check before a deletion ask the regions that were silent. It also opens them anew, because a
+// login may have expired during the census.
+func (f *retireFlags) askAgain(s *cli.Session) {
+	s.ForgetSilence()
+	f.closeOthers()
 }
 
 // confirm is like Confirm, but shows the last use in all regions, and does so even without a preview.

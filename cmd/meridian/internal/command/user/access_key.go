@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"golang.org/x/sync/errgroup"
-
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -27,20 +25,6 @@ func warnOtherRegions(s *cli.Session, regions []string, revoked, command string)
 	}
 }
 
-// maxConcurrentCalls bounds the goroutines of forEachConcurrently.
-const maxConcurrentCalls = 8
-
-// forEachConcurrently calls f for each index from 0 to n-1, at most maxConcurrentCalls at a time. It waits for all
-// calls and returns the first error, which also cancels the context of the other calls.
-func forEachConcurrently(ctx context.Context, n int, f func(ctx context.Context, i int) error) error {
-	group, groupCtx := errgroup.WithContext(ctx)
-	group.SetLimit(maxConcurrentCalls)
-	for i := range n {
-		group.Go(func() error { return f(groupCtx, i) })
-	}
-	return group.Wait()
-}
-
 // listAllAccessKeys returns every access key that the caller may see. A caller who may not list users gets only its own
 // keys. Users that are deleted meanwhile, or whose keys the caller may not list, are skipped.
 func listAllAccessKeys(ctx context.Context, s *cli.Session) ([]kms.AccessKey, error) {
@@ -54,8 +38,8 @@ func listAllAccessKeys(ctx context.Context, s *cli.Session) ([]kms.AccessKey, er
 		return s.AccessKeys(ctx, kms.Placeholder("UserName", protocol.ActionListUsers))
 	}
 	lists := make([][]kms.AccessKey, len(all))
-	err = forEachConcurrently(ctx, len(all), func(ctx context.Context, i int) (err error) {
-		lists[i], err = s.Probe().AccessKeys(ctx, all[i].Name)
+	err = cli.ConcurrentlyUntilError(ctx, s, all, func(ctx context.Context, i int, user kms.User) (err error) {
+		lists[i], err = s.Probe().AccessKeys(ctx, user.Name)
 		if cli.IsPermissionDenied(err) {
 			return nil
 		}
@@ -95,7 +79,7 @@ func findAccessKey(ctx context.Context, s *cli.Session, user, id string) (kms.Ac
 // addLastUse fills in when each access key was last used. It leaves the fields empty if the caller lacks the permission
 // to ask, or if the key no longer exists.
 func addLastUse(ctx context.Context, s *cli.Session, keys []kms.AccessKey) error {
-	return forEachConcurrently(ctx, len(keys), func(ctx context.Context, i int) error {
+	return cli.ConcurrentlyUntilError(ctx, s, keys, func(ctx context.Context, i int, _ kms.AccessKey) error {
 		err := s.Probe().LoadLastUse(ctx, &keys[i])
 		if cli.IsPermissionDenied(err) {
 			return nil
