@@ -2,6 +2,8 @@ package kms
 
 import (
 	"errors"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -42,4 +44,27 @@ func TestThrottledCallsAreRetried(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Thirty-two calls share a limit of one call a second, so the last needs more than maxThrottledAttempts attempts.
+func TestConcurrentCallsDoNotUseUpEachOthersAttempts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &Client{Retry: true, Successes: new(atomic.Uint64)}
+		var lastAdmitted atomic.Int64
+		call := func() (client.Response, error) {
+			if now := time.Now().Unix(); lastAdmitted.Swap(now) == now {
+				return client.Response{}, &client.Error{Status: 429}
+			}
+			return client.Response{}, nil
+		}
+		var calls sync.WaitGroup
+		for i := range 32 {
+			calls.Go(func() {
+				if _, err := c.retryThrottled(t.Context(), call); err != nil {
+					t.Errorf("call %d failed: %v", i, err)
+				}
+			})
+		}
+		calls.Wait()
+	})
 }

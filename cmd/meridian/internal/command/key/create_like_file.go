@@ -10,6 +10,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/dataio"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/crypto"
 )
 
 // maxKeyListBytes bounds the file of --like. It is enough for about half a million keys.
@@ -40,6 +41,9 @@ func readKeyList(s *cli.Session, path string) ([]kms.Key, error) {
 			return nil, clierr.UsageError("--like: the list does not show the %s of key %s; nothing was created. List "+
 				"the keys again as a user with %s", property, k.ID, permission)
 		}
+		if field, value := unknownValue(*k); field != "" {
+			return nil, clierr.UsageError("--like: key %s has the unknown %s %q; nothing was created", k.ID, field, value)
+		}
 		for _, name := range append([]string{k.ID}, k.Aliases...) {
 			if seen[name] {
 				return nil, clierr.UsageError("--like: the list has %q twice; list the keys again", name)
@@ -63,6 +67,33 @@ func unknownProperty(k kms.Key) (property, permission string) {
 		return "tags", permissionListTags
 	case k.CustomPolicy == nil:
 		return "policy", "kms:GetKeyPolicy"
+	}
+	return "", ""
+}
+
+// unknownValue returns a field of a listed key whose value Meridian never prints, as after a mistake in editing.
+func unknownValue(k kms.Key) (field, value string) {
+	states := []string{
+		protocol.StateEnabled, protocol.StateDisabled, protocol.StatePendingDeletion, protocol.StatePendingImport,
+	}
+	isChoice := func(value string, choices []flagChoice) bool {
+		return slices.ContainsFunc(choices, func(c flagChoice) bool { return c.apiValue == value })
+	}
+	for _, f := range []struct {
+		name, value string
+		isKnown     bool
+	}{
+		{"state", k.State, slices.Contains(states, k.State)},
+		{"spec", k.Spec, crypto.AlgorithmOf(k.Spec) != 0},
+		{"usage", k.Usage, isChoice(k.Usage, usageChoices)},
+		{"origin", k.Origin, isChoice(k.Origin, originChoices)},
+		{"automatic_rotation", k.Rotation, slices.Contains([]string{"Enabled", "Disabled", "Suspended"}, k.Rotation)},
+		{"rotation_interval", k.RotationInterval, rotationIntervalForm.MatchString(k.RotationInterval)},
+		{"deletion_protection", k.DeletionProtection, slices.Contains([]string{"Enabled", "Disabled"}, k.DeletionProtection)},
+	} {
+		if f.value != "" && !f.isKnown {
+			return f.name, f.value
+		}
 	}
 	return "", ""
 }

@@ -22,7 +22,8 @@ func Results() map[string]any {
 		"key import --parameters-only": importParametersView{},
 		"key enable, disable, delete, undelete, rotate, protect, update, tag, policy put, import, delete-material; " +
 			"alias create, retarget, delete; every --dry-run": changeResult{},
-		"key enable, disable, delete, undelete, rotate, protect with several keys or --tag": cli.KeySet{},
+		"key enable, disable, retire with several keys or --tag":  cli.KeySet{},
+		"key delete, undelete, rotate, protect with several keys": cli.KeySet{},
 		"alias list": aliasList{},
 	}
 }

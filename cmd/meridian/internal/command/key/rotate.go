@@ -3,6 +3,7 @@ package key
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/client"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -50,8 +52,10 @@ func parseRotationInterval(text string) time.Duration {
 
 // rotateFlags are the flags of `meridian key rotate`.
 type rotateFlags struct {
-	every              string
-	off, force, dryRun bool
+	cli.ConfirmFlags
+	tags       []string
+	every      string
+	off, force bool
 }
 
 // newKeyRotateCommand returns `meridian key rotate`. With --every or --off, the command changes only the rotation
@@ -59,7 +63,7 @@ type rotateFlags struct {
 func newKeyRotateCommand(v *cli.APICommand) *cobra.Command {
 	var f rotateFlags
 	c := &cobra.Command{
-		Use:   "rotate KEY",
+		Use:   "rotate KEY...",
 		Short: "Rotate a key now or on a schedule",
 		Long: `Creates a new version of a key. A symmetric key encrypts with the new version
 from then on, and can still decrypt ciphertexts of older versions. For an
@@ -76,16 +80,24 @@ the old one stays in use, until every region has it. If a region is away, the
 command exits with code 5, and the rotation finishes when that region returns.
 
 --every and --off change the automatic rotation schedule and do not create a
-version.`,
+version.
+
+` + setHelp + `
+A set skips and names keys that are too young, not enabled or unable to rotate.
+With --force no key is too young, so a repeat rotates every key again.`,
 		Example: `  meridian key rotate alias/payments
   meridian key rotate alias/payments --force
   meridian key rotate alias/payments --every 90d
-  meridian key rotate alias/payments --off`,
+  meridian key rotate alias/payments --off
+  meridian key rotate --tag app=orders`,
+		ValidArgsFunction: v.CompleteKeyFlag,
 	}
-	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, keys []string) error {
+		change := keyChange{action: "change the rotation schedule of", prepare: f.prepare, apply: f.setPolicy}
 		switch {
-		case f.every == "" && !f.off:
-			return f.rotate(ctx, s, key)
+		case !f.changesSchedule():
+			change.action = "rotate"
+			change.apply = f.rotate
 		case f.force:
 			return clierr.UsageError("--force rotates the key now, and cannot be used with --every or --off")
 		case f.every != "" && f.off:
@@ -95,83 +107,108 @@ version.`,
 				return err
 			}
 		}
-		return f.setPolicy(ctx, s, key)
+		return change.runAskingOnlyForSets(ctx, s, &f.ConfirmFlags, keys, f.tags)
 	})
 	fl := c.Flags()
 	fl.StringVar(&f.every, "every", "", "`TIME` between automatic rotations, 7d to 730d")
 	fl.BoolVar(&f.off, "off", false, "turn automatic rotation off")
 	fl.BoolVar(&f.force, "force", false, "rotate even if the newest version is too recent; needs root or the grant operate")
 	cli.CompleteFlag(c, "every", suggestedRotationIntervals)
-	cli.AddDryRun(c, &f.dryRun)
+	cli.AddKeySetFlag(c, &f.tags)
+	f.AddTo(c)
 	return c
 }
 
-// rotate creates a new version of the key now and prints the result. A dry run only checks the permission, and the
-// key's state and origin.
-func (f *rotateFlags) rotate(ctx context.Context, s *cli.Session, keyArg string) error {
-	ref, err := s.KeyRef(ctx, keyArg)
-	if err == nil && s.ReachesPartner() && protocol.WithoutRegion(ref) == protocol.FirstAlias {
-		ref, err = s.KeyID(ctx, ref) // the key's home may be the partner, in which this alias names another key
-	}
-	if err != nil {
+func (f *rotateFlags) changesSchedule() bool { return f.every != "" || f.off }
+
+// prepare resolves a key. Only a set describes it, in order to skip a key that cannot rotate.
+func (f *rotateFlags) prepare(ctx context.Context, k *cli.SetKey) (err error) {
+	s := k.Session
+	if k.IsAlone {
+		k.ID, err = s.KeyRef(ctx, k.ID)
+		// The key's home may be the partner, in which alias/default names another key.
+		isRegional := s.ReachesPartner() && protocol.WithoutRegion(k.ID) == protocol.FirstAlias
+		if err == nil && (isRegional || f.changesSchedule()) {
+			k.ID, err = s.KeyID(ctx, k.ID)
+		}
 		return err
 	}
-	if f.dryRun && !s.Explain {
-		if _, err := createVersion(ctx, s.CheckOnlyIf(true), ref, f.force); err != nil {
-			return err
-		}
-		k, err := describeRotatableKey(ctx, s, ref)
-		if err != nil {
-			return err
-		}
-		if !f.force {
-			warnIfRecentlyRotated(s, k)
-		}
-		return printDryRun(s, "rotate", "key "+k.ID, "")
-	}
-	if f.force && !s.Explain {
-		if err := finishPendingRotation(ctx, s, ref); err != nil {
-			return err
-		}
-	}
-	result, err := createVersion(ctx, s, ref, f.force)
-	if err != nil {
+	if err := describeInHome(ctx, k); err != nil || k.Key.State == "" {
 		return err
 	}
-	err = printChange(s, result, fmt.Sprintf("rotated key %s to version %s", result.Key, result.Version))
-	if err == nil && !s.Quiet {
+	if k.Key.State != protocol.StateEnabled {
+		skip(k, "its state is "+k.Key.State)
+	} else if reason := f.checkRotatable(k.Key); reason != nil {
+		skip(k, reason.Error())
+	}
+	return nil
+}
+
+// rotate creates a new version of the key now. A dry run only checks the permission, and the key's state and origin.
+func (f *rotateFlags) rotate(ctx context.Context, k *cli.SetKey, writer *kms.Client) (printAlone, error) {
+	s := k.Session
+	if f.force && !f.DryRun && !s.Explain {
+		if err := finishPendingRotation(ctx, s, writer, k.ID); err != nil {
+			return nil, err
+		}
+	}
+	result, err := createVersion(ctx, s, writer, k.ID, f.force)
+	k.Done = result.Done
+	k.Version = result.Version
+	apiErr, isResponse := errors.AsType[*client.Error](err)
+	switch {
+	case !k.IsAlone && isResponse && apiErr.Details.Reason == protocol.ReasonVersionTooRecent:
+		skip(k, "its newest version is too young")
+		return nil, nil
+	case err != nil:
+		return nil, err
+	case f.DryRun && !s.Explain:
+		described, err := f.describeRotatableKey(ctx, s, k.ID)
+		if err == nil && !f.force {
+			warnIfRecentlyRotated(k, described)
+		}
+		return func() error { return printDryRun(s, "rotate", "key "+described.ID, "") }, err
+	case !s.Quiet && !s.Explain:
 		warnIfKeyPair(ctx, s, result.Key)
 	}
-	return err
+	return func() error {
+		return printChange(s, result, fmt.Sprintf("rotated key %s to version %s", result.Key, result.Version))
+	}, nil
 }
 
 // warnIfRecentlyRotated warns in a dry run if the default of limits.version_interval would forbid the rotation. No
 // action returns the region's own value.
-func warnIfRecentlyRotated(s *cli.Session, k kms.Key) {
-	newest := cmp.Or(k.LastRotation, k.Created)
+func warnIfRecentlyRotated(k *cli.SetKey, described kms.Key) {
+	newest := cmp.Or(described.LastRotation, described.Created)
 	created, err := time.Parse(time.RFC3339, newest)
-	if err != nil || time.Since(created) < protocol.DefaultVersionInterval {
-		s.WarnAlways("the newest version was created at %s, so the rotation fails unless the region's "+
+	switch {
+	case err == nil && time.Since(created) >= protocol.DefaultVersionInterval:
+	case !k.IsAlone:
+		k.Note = "unless its newest version, of " + newest + ", is too young for limits.version_interval"
+	default:
+		k.Session.WarnAlways("the newest version was created at %s, so the rotation fails unless the region's "+
 			"limits.version_interval is below its default of 7 days; a dry run cannot check that setting", newest)
 	}
 }
 
 // finishPendingRotation puts a pending version into use. That version may have leaked together with the key, so a
 // forced rotation must add another.
-func finishPendingRotation(ctx context.Context, s *cli.Session, ref string) error {
+func finishPendingRotation(ctx context.Context, s *cli.Session, writer *kms.Client, ref string) error {
 	k, err := s.Describe(ctx, ref)
 	if err == nil {
 		err = s.TurnToHome(ctx, &k)
 	}
 	if err == nil && k.IsShared() && k.MultiRegion.PendingVersion != "" {
-		_, err = createVersion(ctx, s, ref, true)
+		_, err = createVersion(ctx, s, writer, ref, true)
 	}
 	return err
 }
 
 // createVersion calls CreateKeyVersion.
-func createVersion(ctx context.Context, s *cli.Session, ref string, force bool) (changeResult, error) {
-	id, version, info, err := s.CreateKeyVersion(ctx, ref, force)
+func createVersion(
+	ctx context.Context, s *cli.Session, writer *kms.Client, ref string, force bool,
+) (changeResult, error) {
+	id, version, info, err := writer.CreateKeyVersion(ctx, ref, force)
 	if kms.HasErrorCode(err, protocol.CodeRejectedReplicationPending) {
 		s.Warn("The key keeps working with its current version, and a retry adds no second one. To go on without a "+
 			"region that is lost: meridian key replica remove %s REGION or, for the partner of a pair, meridian region "+
@@ -189,48 +226,46 @@ func warnIfKeyPair(ctx context.Context, s *cli.Session, id string) {
 	}
 }
 
-// setPolicy turns automatic rotation on if --every is set, and otherwise off, and prints the result. A dry run only
-// checks the permission, and the key's state, origin and spec.
-func (f *rotateFlags) setPolicy(ctx context.Context, s *cli.Session, keyArg string) error {
-	id, err := s.KeyID(ctx, keyArg)
-	if err != nil {
-		return err
-	}
-	outcome := "no longer rotated"
+// setPolicy turns automatic rotation on if --every is set, and otherwise off. A dry run only checks the permission, and
+// the key's state, origin and spec.
+func (f *rotateFlags) setPolicy(ctx context.Context, k *cli.SetKey, writer *kms.Client) (_ printAlone, err error) {
+	s := k.Session
+	k.Done = "no longer rotated"
 	if f.every != "" {
-		outcome = "rotated every " + f.every
+		k.Done = "rotated every " + f.every
 	}
-	result := changeResult{Done: outcome, Key: id}
-	result.ResponseInfo, err = s.CheckOnlyIf(f.dryRun).UpdateRotationPolicy(ctx, id, f.every)
-	if err == nil && f.dryRun && !s.Explain {
-		k, err := describeRotatableKey(ctx, s, id)
-		switch {
-		case err != nil:
-			return err
-		case crypto.AlgorithmOf(k.Spec) != 0 && !crypto.AlgorithmOf(k.Spec).CanAutoRotate():
-			return clierr.Fail(clierr.ExitFailed, fmt.Errorf(
-				"key %s has spec %s, which does not support automatic rotation", k.ID, k.Spec,
-			))
-		}
-		return printDryRunOutcome(s, outcome, k.ID)
+	result := changeResult{Done: k.Done, Key: k.ID}
+	result.ResponseInfo, err = writer.UpdateRotationPolicy(ctx, k.ID, f.every)
+	if err == nil && f.DryRun && !s.Explain {
+		described, err := f.describeRotatableKey(ctx, s, k.ID)
+		return func() error { return printDryRunOutcome(s, result.Done, described.ID) }, err
 	}
-	return printOutcome(s, err, result, fmt.Sprintf("key %s is %s", id, outcome))
+	return func() error { return printChange(s, result, fmt.Sprintf("key %s is %s", k.ID, result.Done)) }, err
 }
 
 // describeRotatableKey describes a key for a dry run, and fails if the key's state, origin, spec or region rules out
-// a new version.
-func describeRotatableKey(ctx context.Context, s *cli.Session, ref string) (kms.Key, error) {
+// the change.
+func (f *rotateFlags) describeRotatableKey(ctx context.Context, s *cli.Session, ref string) (kms.Key, error) {
 	k, err := describeAndCheckState(ctx, s, ref, operation{protocol.ActionCreateKeyVersion, "rotate"})
-	if err == nil && strings.EqualFold(k.Origin, cli.OriginExternal) {
-		err = clierr.Fail(clierr.ExitFailed, fmt.Errorf(
-			"key %s has origin EXTERNAL, so it can have only one version", k.ID))
-	}
-	if err == nil && !crypto.AlgorithmOf(k.Spec).CanRotate() {
-		err = clierr.Fail(clierr.ExitFailed, fmt.Errorf(
-			"key %s has spec %s, so it can have only one version; create another key instead", k.ID, k.Spec))
+	if err == nil {
+		err = f.checkRotatable(k)
 	}
 	if err == nil {
 		err = s.RequirePrimary(ctx, &k, "rotation")
 	}
 	return k, err
+}
+
+// checkRotatable fails if a key's origin or spec rules out the change.
+func (f *rotateFlags) checkRotatable(k kms.Key) error {
+	algorithm := crypto.AlgorithmOf(k.Spec)
+	switch {
+	case strings.EqualFold(k.Origin, cli.OriginExternal):
+		return fmt.Errorf("key %s has origin EXTERNAL, so it can have only one version", k.ID)
+	case !algorithm.CanRotate():
+		return fmt.Errorf("key %s has spec %s, so it can have only one version; create another key instead", k.ID, k.Spec)
+	case f.changesSchedule() && algorithm != 0 && !algorithm.CanAutoRotate():
+		return fmt.Errorf("key %s has spec %s, which does not support automatic rotation", k.ID, k.Spec)
+	}
+	return nil
 }

@@ -19,6 +19,12 @@ type keyChange struct {
 	apply func(ctx context.Context, k *cli.SetKey, writer *kms.Client) (printAlone, error)
 }
 
+// setHelp describes the sets of key rotate and key protect.
+const setHelp = `For several keys or --tag, the command shows the set, asks once, goes on past a
+failure, and reports each key. It can be repeated. --tag needs kms:ListKeys, and
+kms:ListResourceTags on all keys. It fails if the set is empty or may be
+incomplete. The set is this region's keys, so it misses the partner's --local keys.`
+
 // doneSkipped is the result of a key that a set leaves out. The key's note says why.
 const doneSkipped = "skipped"
 
@@ -61,6 +67,34 @@ func (c keyChange) run(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags,
 	}
 	set.CheckComplete(ctx) // last, so that it does not delay a revocation
 	return set.Report(ctx)
+}
+
+// runAskingOnlyForSets is like run, for a change that needs no confirmation if it has a single key.
+func (c keyChange) runAskingOnlyForSets(
+	ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, refs, tags []string,
+) error {
+	check := f.Check
+	if len(refs) <= 1 && len(tags) == 0 {
+		check = f.CheckOptional
+	}
+	if err := check(s); err != nil {
+		return err
+	}
+	return c.run(ctx, s, f, refs, tags)
+}
+
+// skip leaves a key of a set unchanged, and gives the reason in its result.
+func skip(k *cli.SetKey, reason string) {
+	k.Done = doneSkipped
+	k.Note = reason
+}
+
+// describeInHome is like describeIfAllowed, but turns to the home of a paired key, which a set's question must name.
+func describeInHome(ctx context.Context, k *cli.SetKey) error {
+	if err := describeIfAllowed(ctx, k); err != nil {
+		return err
+	}
+	return k.Session.TurnToHome(ctx, &k.Key)
 }
 
 // describeIfAllowed looks up a key. A key that is given by id or ARN passes if the caller may not describe it, because

@@ -11,6 +11,7 @@ func Results() map[string]any {
 		"key census":                            censusView{},
 		"key retire":                            retirement{},
 		"key retire with several keys or --tag": retiredSet{},
+		"key retire --version old":              retiredSet{},
 		"migrate plan":                          planView{},
 		"migrate run, migrate status":           runView{},
 		"migrate verify":                        remote.Verification{},

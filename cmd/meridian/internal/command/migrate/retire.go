@@ -62,6 +62,8 @@ type retirement struct {
 	incomplete   error            // set if a region has not confirmed the deletion
 	hasNonFiles  bool             // Census includes a directory or a database
 	empty        []string         // why places of Census are no evidence
+	checksOld    bool             // --version old
+	isImported   bool             // the key has imported material; set only with checksOld
 	pendingUntil string           // the date of a deletion that was scheduled earlier
 }
 
@@ -90,7 +92,7 @@ func NewRetireCommand(v *cli.APICommand) *cobra.Command {
 	f.others = map[string]*cli.Session{}
 	c := &cobra.Command{
 		Use:   "retire KEY... [--version VERSION] --census FILE...",
-		Short: "Delete a key that no ciphertext needs, or check one version",
+		Short: "Delete a key that no ciphertext needs, or check its versions",
 		Long: `Counts, offline, the ciphertexts in the given places that are encrypted under
 any version of KEY, and exits with code 6 if there are any. Otherwise it asks for
 confirmation and schedules the key for deletion. "meridian key undelete" cancels
@@ -100,6 +102,11 @@ that during the waiting period.
 is the only version, the key is deleted in the same way. Otherwise the command
 prints a statement and changes nothing, because a region cannot destroy one version
 and keep the others. The version that encrypts new data keys is refused.
+
+--version old ends a rotation, for one key or several. It exits with code 6 if a
+ciphertext needs any version other than its key's primary one, and never asks or
+deletes. It only reports a key that is pending deletion. In a set, it skips keys
+that encrypt nothing. It needs kms:DescribeKey, and the permissions of --tag.
 
 Several keys, or --tag, share one census and one confirmation. If any key is
 needed or in use, none is deleted. The command reports each key, and can be
@@ -134,13 +141,17 @@ ciphertext, NULL or empty. --where filters only that column, and --exclude never
 leaves it out. So --exclude '*' checks that column alone.`,
 		Example: `  meridian key retire alias/payments --version 2 --census keys.jsonl archive.csv.gz
   meridian key retire alias/old --census keys.jsonl --pending-days 30
-  meridian key retire --tag app=invoices --db env://DB`,
+  meridian key retire --tag app=invoices --db env://DB
+  meridian key retire --tag app=orders --version old --db env://DB`,
 		ValidArgsFunction: v.CompleteKeys,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
 		refs := f.takeKeys(args)
 		if err := f.checkFlags(c); err != nil {
 			return err
+		}
+		if f.version == oldVersions {
+			return checkOldVersions(ctx, s, c, f, refs)
 		}
 		defer f.closeOthers()
 		if len(refs) != 1 || len(f.tags) > 0 {
@@ -153,7 +164,7 @@ leaves it out. So --exclude '*' checks that column alone.`,
 	addCensusFlags(c, &f.rows, &f.dir, &f.table)
 	cli.AdviseOnRepetition(c, "with --dry-run, and without it only after all have passed")
 	fl := c.Flags()
-	fl.StringVar(&f.version, "version", "", "`VERSION` to retire: its id, or its number (1 is the oldest); default: all")
+	fl.StringVar(&f.version, "version", "", "`VERSION` to retire: its id, its number (1 is the oldest), or old; default: all")
 	fl.StringArrayVar(
 		&f.census, "census", nil, "`FILE` of rows with ciphertexts, as for key census; more files may follow",
 	)
@@ -250,13 +261,20 @@ func (f *retireFlags) listVersions(ctx context.Context, s *cli.Session, k kms.Ke
 	return versions, err
 }
 
+// checkCountable fails for a key whose ciphertexts a census cannot count.
+func checkCountable(k kms.Key) error {
+	if crypto.AlgorithmOf(k.Spec).Kind() == crypto.KindCipher {
+		return nil
+	}
+	return clierr.Fail(clierr.ExitFailed, fmt.Errorf(
+		"key %s has spec %s: its ciphertexts do not identify the key pair, so a census cannot count them", k.ID, k.Spec,
+	))
+}
+
 // findVersion resolves --version. It rejects an asymmetric key, and the primary version of a key that has others.
 func (f *retireFlags) findVersion(k kms.Key, versions []kms.KeyVersion) (*retirement, error) {
-	if crypto.AlgorithmOf(k.Spec).Kind() != crypto.KindCipher {
-		return nil, clierr.Fail(clierr.ExitFailed, fmt.Errorf(
-			"key %s has spec %s: its ciphertexts do not identify the key pair, so a census cannot count them",
-			k.ID, k.Spec,
-		))
+	if err := checkCountable(k); err != nil {
+		return nil, err
 	}
 	r := &retirement{
 		Key: k.ID, Created: k.Created, pendingUntil: k.DeleteAt,

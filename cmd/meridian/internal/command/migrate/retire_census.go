@@ -151,6 +151,10 @@ func (r *retirement) checkNoCiphertext() error {
 // subject names the key or the version in an error. The totals of a set have no key.
 func (r *retirement) subject() string {
 	switch {
+	case r.checksOld && r.Key == "":
+		return "an old version"
+	case r.checksOld:
+		return "an old version of key " + r.Key
 	case r.Key == "":
 		return "one of the keys"
 	case r.Version != "":
@@ -160,8 +164,13 @@ func (r *retirement) subject() string {
 }
 
 // covers reports whether a version is being retired. Imported material also decrypts under ids that the key does not
-// list, so a deletion covers every id.
-func (r *retirement) covers(version string) bool { return r.deletesKey || version == r.Version }
+// list, so a deletion covers every id, and no id is an old version.
+func (r *retirement) covers(version string) bool {
+	if r.checksOld {
+		return version != r.primary && !r.isImported
+	}
+	return r.deletesKey || version == r.Version
+}
 
 // versionName returns the number of a version, or its id if the key does not list it.
 func (r *retirement) versionName(id string) string {
@@ -261,15 +270,20 @@ func (r *retirement) censusSummary() string {
 		noun = "place"
 	}
 	unit := "version"
-	if r.Version == "" {
+	if r.Version == "" && !r.checksOld {
 		unit = "key"
 	}
 	subject := "this " + unit
 	if r.Key == "" {
 		subject = "these keys"
 	}
+	if r.checksOld {
+		subject = "an old version of a checked key that is not pending deletion"
+	}
 	finding := "none is encrypted under " + subject
 	switch {
+	case r.Ciphertexts > 0 && r.checksOld:
+		finding = "old versions are still needed by " + formatCiphertexts(r.Ciphertexts)
 	case r.Ciphertexts > 0: // only a set has a statement then
 		finding = "keys that are left unchanged still have " + formatCiphertexts(r.Ciphertexts)
 		if r.Unreadable > 0 {

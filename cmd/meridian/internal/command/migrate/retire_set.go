@@ -51,7 +51,7 @@ func reportSet(ctx context.Context, set *cli.KeySet, all *retirement) error {
 // retireSet retires several keys after one census. It deletes none unless all have passed every check.
 func retireSet(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlags, refs []string) error {
 	if f.version != "" {
-		return clierr.UsageError("--version needs a single KEY, and no --tag")
+		return clierr.UsageError("several keys or --tag allow only --version old")
 	}
 	if err := f.Check(s); err != nil {
 		return err
