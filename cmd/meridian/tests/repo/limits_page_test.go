@@ -108,6 +108,8 @@ var limitFigures = []limitFigure{
 	{"A key policy may have #", "cmd/meridian/internal/command/key/policy.go", "maxPolicyBytes"},
 	{"a user export #", "cmd/meridian/internal/command/user/user_import.go", "maxExport"},
 	{"a revocation list #", "cluster/backup/revocation_list.go", "maxRevocationFileBytes"},
+	{"`key create --like` may have #", "cmd/meridian/internal/command/key/create_like_file.go", "maxKeyListBytes"},
+	{"A command makes up to #", "cmd/meridian/internal/cli/concurrently.go", "maxConcurrentCalls"},
 }
 
 // otherNumbers lists the phrases, in limits.md and in the checked package comments, whose numbers correspond to no
