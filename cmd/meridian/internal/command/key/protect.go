@@ -91,9 +91,12 @@ func (f *protectFlags) apply(ctx context.Context, k *cli.SetKey, writer *kms.Cli
 	}
 	result := changeResult{Done: k.Done, Key: k.ID}
 	result.ResponseInfo, err = writer.SetDeletionProtection(ctx, k.ID, !f.off, description)
-	if err == nil && f.DryRun && !s.Explain {
+	if err != nil {
+		return nil, skipIfStateForbids(k, protocol.ActionSetDeletionProtection, err)
+	}
+	if f.DryRun && !s.Explain {
 		described, err := describeForChange(ctx, s, k.ID, operation{protocol.ActionSetDeletionProtection, "protect"})
 		return func() error { return printDryRunOutcome(s, result.Done, described.ID) }, err
 	}
-	return func() error { return printChange(s, result, fmt.Sprintf("key %s is %s", k.ID, result.Done)) }, err
+	return func() error { return printChange(s, result, fmt.Sprintf("key %s is %s", k.ID, result.Done)) }, nil
 }

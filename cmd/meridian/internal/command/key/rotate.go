@@ -161,7 +161,7 @@ func (f *rotateFlags) rotate(ctx context.Context, k *cli.SetKey, writer *kms.Cli
 		skip(k, "its newest version is too young")
 		return nil, nil
 	case err != nil:
-		return nil, err
+		return nil, skipIfStateForbids(k, protocol.ActionCreateKeyVersion, err)
 	case f.DryRun && !s.Explain:
 		described, err := f.describeRotatableKey(ctx, s, k.ID)
 		if err == nil && !f.force {
@@ -236,11 +236,14 @@ func (f *rotateFlags) setPolicy(ctx context.Context, k *cli.SetKey, writer *kms.
 	}
 	result := changeResult{Done: k.Done, Key: k.ID}
 	result.ResponseInfo, err = writer.UpdateRotationPolicy(ctx, k.ID, f.every)
-	if err == nil && f.DryRun && !s.Explain {
+	if err != nil {
+		return nil, skipIfStateForbids(k, protocol.ActionUpdateRotationPolicy, err)
+	}
+	if f.DryRun && !s.Explain {
 		described, err := f.describeRotatableKey(ctx, s, k.ID)
 		return func() error { return printDryRunOutcome(s, result.Done, described.ID) }, err
 	}
-	return func() error { return printChange(s, result, fmt.Sprintf("key %s is %s", k.ID, result.Done)) }, err
+	return func() error { return printChange(s, result, fmt.Sprintf("key %s is %s", k.ID, result.Done)) }, nil
 }
 
 // describeRotatableKey describes a key for a dry run, and fails if the key's state, origin, spec or region rules out

@@ -3,6 +3,7 @@ package key
 import (
 	"context"
 
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/kms"
 )
@@ -87,6 +88,18 @@ func (c keyChange) runAskingOnlyForSets(
 func skip(k *cli.SetKey, reason string) {
 	k.Done = doneSkipped
 	k.Note = reason
+}
+
+// skipIfStateForbids skips a key of a set if err says that its state forbids action, as when a tenant is suspended or
+// leaves while the command runs. It returns any other error.
+func skipIfStateForbids(k *cli.SetKey, action string, err error) error {
+	for _, state := range []string{protocol.StateDisabled, protocol.StatePendingDeletion, protocol.StatePendingImport} {
+		if code := protocol.StateRuleOf(action).ErrorCode(state); !k.IsAlone && code != "" && kms.HasErrorCode(err, code) {
+			skip(k, "its state is "+state)
+			return nil
+		}
+	}
+	return err
 }
 
 // describeInHome is like describeIfAllowed, but turns to the home of a paired key, which a set's question must name.
