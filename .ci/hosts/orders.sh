@@ -1,15 +1,18 @@
 # shellcheck shell=bash
 # These functions serve the stories about a move between regions. They create two unpaired regions, and run the
 # application apps/orders.py on a table. The section sets APPLICATION_DB to a running PostgreSQL.
-declare -g ci root folder
+declare -g ci root folder init_flags
 deployments=0
+program=orders.py # The application, in apps.
 export FIRST_ROWS=10000 ALIASES=alias/orders # The rows take turns among the keys of these aliases.
 
 # create_unpaired_regions follows docs/operations/production.md in both regions, and creates the application's key and
-# user in the first. The second region gets its own addresses, id, account and DNS name.
+# user in the first. The second region gets its own addresses, id, account and DNS name. Each meridian init also gets
+# $region_flags.
 create_unpaired_regions() {
   local page=docs/operations/production.md
   add_aws_api
+  init_flags+=" ${region_flags:-}"
   start_hosts hz-1 hz-2 hz-3
   run_block docs/operations/install.md binary
   run_block_on_hosts "$page" form
@@ -83,7 +86,7 @@ deploy() {
   cp "${ca[$2]}" "$instance/new-ca.crt"
   "$ci/docs/blocks" "$root/docs/guides/move-region.md" reader | sed "s/^writer = old$/${3:-&}/" >"$instance/keys.py"
   touch "$instance/rounds"
-  env --chdir "$instance" python3 "$ci/hosts/apps/orders.py" "$deployments" &
+  env --chdir "$instance" python3 "$ci/hosts/apps/$program" "$deployments" &
   application=$!
   await_rounds
   [[ -z $previous ]] || stop_instance "$previous" "$previous_pid"
