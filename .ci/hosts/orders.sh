@@ -40,20 +40,16 @@ with_settings() (
 
 # create_table fills a new database with data keys. The column "expected" has their plaintexts, for the checks.
 create_table() {
-  local aliases index
-  read -ra aliases <<<"$ALIASES"
   sql -c "CREATE DATABASE \"$1\""
   export APPLICATION_DB=${APPLICATION_DB/\/postgres\?//$1?}
   sql -c 'CREATE TABLE data_keys (id int PRIMARY KEY, wrapped_key text, expected text)' \
     -c "CREATE TABLE notes AS SELECT repeat('An ordinary text. ', 20) AS body" \
     -c "CREATE SEQUENCE added_rows START $((FIRST_ROWS + 1))"
-  for index in "${!aliases[@]}"; do
-    sql -c "SELECT json_build_object('id', id::text, 'plaintext', key, 'expected', key,
-        'context', json_build_object('app', 'orders', 'row', id::text))
-      FROM generate_series($index, $FIRST_ROWS, ${#aliases[@]}) id, encode(sha256(id::text::bytea), 'base64') key
-      WHERE id > 0" |
-      with_settings app.env meridian encrypt "${aliases[index]}" --batch --quiet
-  done |
+  sql -c "SELECT json_build_object('id', id::text, 'plaintext', key, 'expected', key, 'key_id', aliases[id % total + 1],
+      'context', json_build_object('app', 'orders', 'row', id::text))
+    FROM string_to_array('$ALIASES', ' ') aliases, cardinality(aliases) total,
+      generate_series(1, $FIRST_ROWS) id, encode(sha256(id::text::bytea), 'base64') key" |
+    with_settings app.env meridian encrypt "${ALIASES%% *}" --batch --quiet |
     jq -r '[.id, .ciphertext, .expected] | @tsv' |
     sql -c 'COPY data_keys FROM STDIN'
   prints "$FIRST_ROWS" sql -c 'SELECT count(*) FROM data_keys'
