@@ -110,11 +110,16 @@ follow() {
   local name
   for name in "${@:2}"; do
     run_block "$1" "$name"
-    if grep -qF "<!-- ci: $name says -->" "$root/$1"; then
-      "$ci/docs/says" "$root/$1" "$name says" "$folder/$name.log"
-    fi
+    check_says "$1" "$name"
     await_rounds
   done
+}
+
+# check_says PAGE NAME compares the last output of a block with the page's, if the page shows any.
+check_says() {
+  if grep -qF "<!-- ci: $2 says -->" "$root/$1"; then
+    "$ci/docs/says" "$root/$1" "$2 says" "$folder/$2.log"
+  fi
 }
 
 # check_only_new_region_is_needed requires the old nodes to be stopped. It stops the application, and decrypts every row
