@@ -46,8 +46,8 @@ func (f *methodFlags) selectTagged(ctx context.Context, p *cliout.Printer, from 
 		w.rules.Only.Destination = f.regions.to
 	}
 	for _, k := range set.Keys {
-		if k.Key.ID == "" {
-			return clierr.Wrap(set.Err(), "key %s cannot be described: ", k.ID)
+		if err := k.Err(); err != nil {
+			return clierr.Wrap(err, "key %s: ", k.ID)
 		}
 		id, _ := crypto.ParseKeyID(k.ID) // the region has returned it
 		w.rules.Only.Keys[id] = k.Key.State != "PendingDeletion"
