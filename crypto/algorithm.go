@@ -5,6 +5,7 @@ import (
 	stdcrypto "crypto"
 	"crypto/elliptic"
 	"crypto/fips140"
+	"crypto/mldsa"
 	_ "crypto/sha256" // for the hashes in the tables
 	_ "crypto/sha512"
 	"encoding/asn1"
@@ -34,6 +35,9 @@ const (
 	AlgorithmHMAC256    Algorithm = 13
 	AlgorithmHMAC384    Algorithm = 14
 	AlgorithmHMAC512    Algorithm = 15
+	AlgorithmMLDSA44    Algorithm = 16
+	AlgorithmMLDSA65    Algorithm = 17
+	AlgorithmMLDSA87    Algorithm = 18
 )
 
 // Kind says what the material of a key is. An unknown algorithm has the kind 0.
@@ -69,29 +73,6 @@ const (
 	SM2PKE        EncryptionScheme = "SM2PKE" // GB/T 32918.4, as 0x04 || x || y || C3 || C2
 )
 
-// SignatureScheme is a scheme for signing, named as in the API.
-type SignatureScheme string
-
-// The signature schemes.
-const (
-	// PSS uses MGF1 with the scheme's hash. It signs with a salt as long as the digest, and verifies any length.
-	RSAPSSSHA256   SignatureScheme = "RSA_PSS_SHA_256"
-	RSAPSSSHA384   SignatureScheme = "RSASSA_PSS_SHA_384"
-	RSAPSSSHA512   SignatureScheme = "RSASSA_PSS_SHA_512"
-	RSAPKCS1SHA256 SignatureScheme = "RSA_PKCS1_SHA_256"
-	RSAPKCS1SHA384 SignatureScheme = "RSASSA_PKCS1_V1_5_SHA_384"
-	RSAPKCS1SHA512 SignatureScheme = "RSASSA_PKCS1_V1_5_SHA_512"
-	ECDSASHA256    SignatureScheme = "ECDSA_SHA_256" // ASN.1 DER
-	ECDSASHA384    SignatureScheme = "ECDSA_SHA_384"
-	ECDSASHA512    SignatureScheme = "ECDSA_SHA_512"
-	Ed25519        SignatureScheme = "ED25519_SHA_512"    // RFC 8032; signs the message itself
-	Ed25519ph      SignatureScheme = "ED25519_PH_SHA_512" // RFC 8032, without a context
-	SM2DSA         SignatureScheme = "SM2DSA"             // GB/T 32918.2, ASN.1 DER; the digest is SM3(Z(A) || message)
-)
-
-// DigestBytes is the length of a SHA-256 or SM3 digest. [SignatureScheme.DigestBytes] gives the length for a scheme.
-const DigestBytes = 32
-
 var (
 	// ErrAlgorithm means that the algorithm is unknown or does not support the requested operation.
 	ErrAlgorithm = errors.New("crypto: unsupported algorithm")
@@ -100,26 +81,32 @@ var (
 	// ErrNotApproved means that the process runs in FIPS 140-only mode (GODEBUG=fips140=only), which forbids the
 	// algorithm or scheme.
 	ErrNotApproved = errors.New("crypto: not approved in FIPS 140-only mode")
+	// ErrNotInBuild means that the program was built with a FIPS 140-3 module (GOFIPS140) that lacks the algorithm.
+	ErrNotInBuild = errors.New("crypto: not in this build's FIPS 140-3 module")
 )
 
 // algorithmInfo describes a key spec.
 type algorithmInfo struct {
-	name          string // in errors
-	spec, awsSpec string // in the native API and in the AWS API
-	awsChinaOnly  bool   // AWS has the spec only in its regions in China
-	level         uint32 // the feature level that introduced the spec
-	approved      bool   // approved by FIPS 140-3
-	kind          Kind
-	usages        []string   // the default first
-	materialBytes int        // the length of the secret, unless the key is a pair
-	pairs         pairFamily // the implementation of a key pair
-	rsaBits       int
-	curveName     string
-	curveOID      asn1.ObjectIdentifier
-	encryption    []EncryptionScheme // the default first
-	signature     []SignatureScheme  // the default first
-	macScheme     string
-	macHash       stdcrypto.Hash
+	name           string // in errors
+	spec, awsSpec  string // in the native API and in the AWS API
+	awsChinaOnly   bool   // AWS has the spec only in its regions in China
+	level          uint32 // the feature level that introduced the spec
+	approved       bool   // approved by FIPS 140-3
+	notInModule    string // the version of Go's FIPS 140-3 module that lacks the algorithm, if any
+	kind           Kind
+	usages         []string              // the default first
+	materialBytes  int                   // the length of the secret, unless the key is a pair
+	pairs          pairFamily            // the implementation of a key pair
+	oid            asn1.ObjectIdentifier // names the spec in encoded keys; nil for RSA and the curves, which share theirs
+	cacheWeight    uint32                // see [Algorithm.CacheWeight]; 0 means 1
+	rsaBits        int
+	curveName      string
+	curveOID       asn1.ObjectIdentifier
+	encryption     []EncryptionScheme // the default first
+	signature      []SignatureScheme  // the default first
+	signatureBytes int                // the length of every signature; 0 for RSA and for signatures in ASN.1 DER
+	macScheme      string
+	macHash        stdcrypto.Hash
 }
 
 // algorithms is the only table of key specs. It is indexed by Algorithm and is never modified.
@@ -172,12 +159,16 @@ var algorithms = [...]algorithmInfo{
 	AlgorithmEd25519: {
 		name: "Ed25519", spec: "ECC_NIST_EDWARDS25519", awsSpec: "ECC_NIST_EDWARDS25519", level: 8, approved: true,
 		kind: KindKeyPair, usages: []string{UsageSign}, pairs: ed25519Pairs{},
-		signature: []SignatureScheme{Ed25519, Ed25519ph},
+		oid:       asn1.ObjectIdentifier{1, 3, 101, 112}, // RFC 8410
+		signature: []SignatureScheme{Ed25519, Ed25519ph}, signatureBytes: 64,
 	},
 	AlgorithmHMAC224: hmacInfo("HMAC_224", "HMAC_SHA_224", stdcrypto.SHA224),
 	AlgorithmHMAC256: hmacInfo("HMAC_256", "HMAC_SHA_256", stdcrypto.SHA256),
 	AlgorithmHMAC384: hmacInfo("HMAC_384", "HMAC_SHA_384", stdcrypto.SHA384),
 	AlgorithmHMAC512: hmacInfo("HMAC_512", "HMAC_SHA_512", stdcrypto.SHA512),
+	AlgorithmMLDSA44: mldsaInfo("ML_DSA_44", mldsa.MLDSA44(), 17),
+	AlgorithmMLDSA65: mldsaInfo("ML_DSA_65", mldsa.MLDSA65(), 18),
+	AlgorithmMLDSA87: mldsaInfo("ML_DSA_87", mldsa.MLDSA87(), 19),
 }
 
 func hmacInfo(spec, scheme string, hash stdcrypto.Hash) algorithmInfo {
@@ -195,27 +186,6 @@ var (
 	}
 	nistUsages = []string{UsageSign, UsageKeyAgreement}
 )
-
-// signatureSchemes describes each signature scheme and its input. It is never modified.
-var signatureSchemes = map[SignatureScheme]struct {
-	digestBytes int            // 0 if the scheme signs the message itself
-	hash        stdcrypto.Hash // 0 unless the digest is a standard hash of the message alone
-	pss         bool           // RSA pads with PSS instead of PKCS #1 v1.5
-	approved    bool           // approved by FIPS 140-3
-}{
-	RSAPSSSHA256:   {digestBytes: 32, hash: stdcrypto.SHA256, pss: true, approved: true},
-	RSAPKCS1SHA256: {digestBytes: 32, hash: stdcrypto.SHA256, approved: true},
-	ECDSASHA256:    {digestBytes: 32, hash: stdcrypto.SHA256, approved: true},
-	SM2DSA:         {digestBytes: 32},
-	RSAPSSSHA384:   {digestBytes: 48, hash: stdcrypto.SHA384, pss: true, approved: true},
-	RSAPKCS1SHA384: {digestBytes: 48, hash: stdcrypto.SHA384, approved: true},
-	ECDSASHA384:    {digestBytes: 48, hash: stdcrypto.SHA384, approved: true},
-	RSAPSSSHA512:   {digestBytes: 64, hash: stdcrypto.SHA512, pss: true, approved: true},
-	RSAPKCS1SHA512: {digestBytes: 64, hash: stdcrypto.SHA512, approved: true},
-	ECDSASHA512:    {digestBytes: 64, hash: stdcrypto.SHA512, approved: true},
-	Ed25519ph:      {digestBytes: 64, hash: stdcrypto.SHA512, approved: true},
-	Ed25519:        {approved: true},
-}
 
 // info returns the algorithm's description, which is empty if the algorithm is unknown.
 func (a Algorithm) info() *algorithmInfo {
@@ -325,14 +295,21 @@ func (a Algorithm) MACScheme() string { return a.info().macScheme }
 // MaterialBytes returns the length of the secret of a cipher or a generated HMAC key, or 0 for any other algorithm.
 func (a Algorithm) MaterialBytes() int { return a.info().materialBytes }
 
+// CacheWeight returns the memory that a parsed key takes, in units of an ordinary key version of about 5 KB.
+func (a Algorithm) CacheWeight() uint32 { return max(a.info().cacheWeight, 1) }
+
 // Approved reports whether FIPS 140-3 approves the algorithm, whichever mode this process runs in.
 func (a Algorithm) Approved() bool { return a.info().approved }
 
-// Available returns nil if the process may use the algorithm, and otherwise [ErrNotApproved] or [ErrAlgorithm].
+// Available returns nil if the process may use the algorithm, and otherwise [ErrNotApproved], [ErrNotInBuild] or
+// [ErrAlgorithm].
 func (a Algorithm) Available() error {
 	info := a.info()
-	if info.name == "" {
+	switch {
+	case info.name == "":
 		return fmt.Errorf("%w: %v", ErrAlgorithm, a)
+	case info.notInModule == fips140.Version():
+		return fmt.Errorf("%w: %v", ErrNotInBuild, a)
 	}
 	return checkApproved(info.approved, info.name)
 }
@@ -383,34 +360,6 @@ func (s EncryptionScheme) Available() error {
 	return ErrScheme
 }
 
-// Available returns nil if the process may use the scheme, and otherwise [ErrNotApproved] or [ErrScheme]. The key's
-// algorithm has to be checked separately with [Algorithm.Available].
-func (s SignatureScheme) Available() error {
-	if info, ok := signatureSchemes[s]; ok {
-		return checkApproved(info.approved, string(s))
-	}
-	return ErrScheme
-}
-
-// DigestBytes returns the length of the digest that the scheme signs, or 0 if the scheme signs the message itself or is
-// unknown.
-func (s SignatureScheme) DigestBytes() int { return signatureSchemes[s].digestBytes }
-
-// Hash returns the hash that turns a message into the scheme's digest, or 0 if there is none. SM2DSA has none, because
-// its digest depends on the key; see [PublicKey.NewHash].
-func (s SignatureScheme) Hash() stdcrypto.Hash { return signatureSchemes[s].hash }
-
-// DigestLengths returns the lengths of the digests that signature schemes take, in ascending order.
-func DigestLengths() (all []int) {
-	for _, info := range signatureSchemes {
-		if info.digestBytes != 0 && !slices.Contains(all, info.digestBytes) {
-			all = append(all, info.digestBytes)
-		}
-	}
-	slices.Sort(all)
-	return all
-}
-
 // checkApproved returns ErrNotApproved if the named algorithm or scheme is not approved and the process runs in FIPS
 // 140-only mode.
 func checkApproved(approved bool, name string) error {
@@ -426,19 +375,4 @@ func (a Algorithm) checkEncryptionScheme(s EncryptionScheme) error {
 		return ErrScheme
 	}
 	return cmp.Or(a.Available(), s.Available())
-}
-
-// checkSignatureScheme checks that the algorithm supports the scheme, that the process may use both, and that the
-// digest has the right length.
-func (a Algorithm) checkSignatureScheme(s SignatureScheme, digest []byte) error {
-	if !slices.Contains(a.info().signature, s) {
-		return ErrScheme
-	}
-	if err := cmp.Or(a.Available(), s.Available()); err != nil {
-		return err
-	}
-	if want := s.DigestBytes(); want != 0 && len(digest) != want {
-		return ErrDigestLength
-	}
-	return nil
 }

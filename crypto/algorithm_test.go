@@ -15,6 +15,7 @@ func TestAlgorithmNumbersAndSchemesAreFixed(t *testing.T) {
 		"RSASSA_PSS_SHA_512", "RSASSA_PKCS1_V1_5_SHA_512",
 	}
 	ecdsaSigns := []SignatureScheme{"ECDSA_SHA_256"}
+	mldsaSigns := []SignatureScheme{"ML_DSA_SHAKE_256", "ML_DSA_EXTERNAL_MU"}
 	// A row's index is the number that its algorithm must have. The first and the last row are not algorithms.
 	for number, want := range []struct {
 		a          Algorithm
@@ -40,7 +41,10 @@ func TestAlgorithmNumbersAndSchemesAreFixed(t *testing.T) {
 		{AlgorithmHMAC256, "HMAC-SHA-256", 32, true, nil, nil},
 		{AlgorithmHMAC384, "HMAC-SHA-384", 48, true, nil, nil},
 		{AlgorithmHMAC512, "HMAC-SHA-512", 64, true, nil, nil},
-		{16, "algorithm 16", 0, false, nil, nil},
+		{AlgorithmMLDSA44, "ML-DSA-44", 0, true, nil, mldsaSigns},
+		{AlgorithmMLDSA65, "ML-DSA-65", 0, true, nil, mldsaSigns},
+		{AlgorithmMLDSA87, "ML-DSA-87", 0, true, nil, mldsaSigns},
+		{19, "algorithm 19", 0, false, nil, nil},
 	} {
 		a := want.a
 		t.Run(want.name, func(t *testing.T) {
@@ -55,8 +59,11 @@ func TestAlgorithmNumbersAndSchemesAreFixed(t *testing.T) {
 				t.Errorf("the signature schemes are %v, want %v", got, want.signature)
 			}
 			wantErr := availability(want.approved)
-			if number < 1 || number > 15 {
+			switch {
+			case number < 1 || number > 18:
 				wantErr = ErrAlgorithm
+			case slices.Contains(want.signature, MLDSA) && fips140.Version() == "v1.0.0":
+				wantErr = ErrNotInBuild
 			}
 			if err := a.Available(); !errors.Is(err, wantErr) {
 				t.Errorf("Available returned %v, want %v", err, wantErr)
@@ -105,7 +112,8 @@ func TestSchemesAvailable(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", s, err, availability(approved))
 		}
 	}
-	for s := range signatureSchemes {
+	for _, info := range signatureSchemes {
+		s := info.scheme
 		approved := s != SM2DSA
 		if err := s.Available(); !errors.Is(err, availability(approved)) {
 			t.Errorf("%s: got %v, want %v", s, err, availability(approved))

@@ -116,7 +116,7 @@ func BenchmarkPair(b *testing.B) {
 			continue
 		}
 		k := testPair(b, a)
-		for _, s := range a.SignatureSchemes() {
+		for _, s := range verifyingSchemes(a) {
 			signature := mustSign(b, k, s, digest)
 			run(fmt.Sprintf("%v/%s/Sign", a, s), func() error { _, err := k.Sign(s, digest); return err })
 			run(fmt.Sprintf("%v/%s/Verify", a, s), func() error { _, err := k.Public().Verify(s, digest, signature); return err })

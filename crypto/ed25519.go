@@ -4,12 +4,9 @@ import (
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/x509"
-	"encoding/asn1"
 	"fmt"
 	"slices"
 )
-
-var oidEd25519 = asn1.ObjectIdentifier{1, 3, 101, 112} // RFC 8410
 
 type (
 	ed25519Pairs   struct{}
@@ -35,9 +32,17 @@ func (ed25519Pairs) parsePrivate(a Algorithm, material []byte) (*PrivateKey, err
 	return newEd25519(a, key)
 }
 
+func (ed25519Pairs) convertPKCS8(_ Algorithm, der, _ []byte) (Secret, error) {
+	key, err := x509.ParsePKCS8PrivateKey(der)
+	if err != nil {
+		return nil, errNoPrivateKey
+	}
+	return x509.MarshalPKCS8PrivateKey(key)
+}
+
 func newEd25519(a Algorithm, key ed25519.PrivateKey) (*PrivateKey, error) {
 	point := key.Public().(ed25519.PublicKey)
-	public, err := newPublicKey(a, &ed25519Public{point}, oidEd25519, nil, point)
+	public, err := newPublicKey(a, &ed25519Public{point}, a.info().oid, nil, point)
 	if err != nil {
 		return nil, err
 	}
@@ -47,10 +52,10 @@ func newEd25519(a Algorithm, key ed25519.PrivateKey) (*PrivateKey, error) {
 // parsePublic does not check that the point is on the curve. No signature verifies if it is not.
 func (ed25519Pairs) parsePublic(a Algorithm, info subjectPublicKeyInfo) (*PublicKey, error) {
 	point := ed25519.PublicKey(slices.Clone(info.PublicKey.Bytes))
-	if !info.Algorithm.Algorithm.Equal(oidEd25519) || len(point) != ed25519.PublicKeySize {
+	if !info.Algorithm.Algorithm.Equal(a.info().oid) || len(point) != ed25519.PublicKeySize {
 		return nil, badPublicKey("not an Ed25519 key")
 	}
-	return newPublicKey(a, &ed25519Public{point}, oidEd25519, nil, point)
+	return newPublicKey(a, &ed25519Public{point}, a.info().oid, nil, point)
 }
 
 func (k *ed25519Private) marshal() (Secret, error) { return x509.MarshalPKCS8PrivateKey(k.key) }

@@ -61,19 +61,24 @@ func convertPrivateKey(der []byte) (Algorithm, Secret, error) {
 		return convertEC(der, nil)
 	case oid.Equal(oidRSA):
 		return convertRSA(info.PrivateKey)
-	case oid.Equal(oidEd25519):
-		key, err := x509.ParsePKCS8PrivateKey(der)
-		if err != nil {
-			return 0, nil, errNoPrivateKey
-		}
-		material, err := x509.MarshalPKCS8PrivateKey(key)
-		return AlgorithmEd25519, material, err
 	case oid.Equal(oidEC):
 		_, _ = asn1.Unmarshal(info.Algorithm.Parameters.FullBytes, &curve) // explicit parameters name no curve
 		return convertEC(info.PrivateKey, curve)
 	default:
-		return 0, nil, badMaterial("it is a key of the algorithm %s, which no key spec has", oid)
+		a := findAlgorithm(func(row *algorithmInfo) bool { return row.oid != nil && row.oid.Equal(oid) })
+		family, ok := a.info().pairs.(pkcs8Converter)
+		if !ok {
+			return 0, nil, badMaterial("it is a key of the algorithm %s, which no key spec can import", oid)
+		}
+		material, err := family.convertPKCS8(a, der, info.PrivateKey)
+		return a, material, err
 	}
+}
+
+// pkcs8Converter is implemented by a pairFamily whose specs have an oid and can be imported.
+type pkcs8Converter interface {
+	// convertPKCS8 converts a key in PKCS #8 to the form of [PrivateKey.Marshal]. inner is the field privateKey of der.
+	convertPKCS8(a Algorithm, der, inner []byte) (Secret, error)
 }
 
 // convertRSA converts a key in PKCS #1.

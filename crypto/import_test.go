@@ -15,7 +15,7 @@ import (
 )
 
 // foreignForms returns the DER encodings in which a user may import k. The first is PKCS #8. The second is PKCS #1 for
-// an RSA key, and SEC 1 for an elliptic curve key. An Ed25519 key has only the first.
+// an RSA key, and SEC 1 for an elliptic curve key. Any other key has only the first.
 func foreignForms(t testing.TB, k *PrivateKey) [][]byte {
 	t.Helper()
 	pkcs8, err := k.PKCS8()
@@ -27,7 +27,7 @@ func foreignForms(t testing.TB, k *PrivateKey) [][]byte {
 		t.Fatal(err)
 	}
 	switch curve := k.Algorithm().info().curveOID; {
-	case k.Algorithm() == AlgorithmEd25519:
+	case k.Algorithm().info().oid != nil:
 		return [][]byte{pkcs8}
 	case curve == nil:
 		// This is an RSA key, so info.PrivateKey holds it in PKCS #1.

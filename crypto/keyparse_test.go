@@ -424,7 +424,7 @@ func FuzzParsePublicKey(f *testing.F) {
 			t.Fatalf("%v, %x: is %x when written again", a, der, p.DER())
 		}
 		// An accepted key must also be usable.
-		for _, s := range a.SignatureSchemes() {
+		for _, s := range verifyingSchemes(a) {
 			if ok, err := p.Verify(s, signedInput(s), der); ok || err != nil && !notApproved(err) {
 				t.Fatalf("%v, %x, %s: Verify returned %v, %v; want false and either no error or a FIPS rejection",
 					a, der, s, ok, err)

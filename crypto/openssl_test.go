@@ -69,6 +69,11 @@ func (o openssl) must(args ...string) {
 // keys writes both halves of a key pair for openssl: private.pem and public.pem.
 func (o openssl) keys(k *PrivateKey) {
 	o.t.Helper()
+	if slices.Contains(k.Algorithm().SignatureSchemes(), MLDSA) {
+		if known, _ := o.run("list", "-signature-algorithms"); !bytes.Contains(known, []byte("ML-DSA")) {
+			o.t.Skip("ML-DSA needs OpenSSL 3.5")
+		}
+	}
 	private, err := k.PKCS8()
 	if err != nil {
 		o.t.Fatal(err)
@@ -82,7 +87,7 @@ func (o openssl) keys(k *PrivateKey) {
 // signatureOptions returns the options of openssl pkeyutl for a scheme.
 func signatureOptions(s SignatureScheme) []string {
 	switch s {
-	case Ed25519:
+	case Ed25519, MLDSA:
 		return []string{"-rawin"}
 	case Ed25519ph:
 		return []string{"-rawin", "-pkeyopt", "instance:Ed25519ph"}
@@ -101,7 +106,7 @@ func TestOpenSSLSignatures(t *testing.T) {
 		}
 		o := newOpenSSL(t)
 		o.keys(k)
-		for _, s := range k.Algorithm().SignatureSchemes() {
+		for _, s := range verifyingSchemes(k.Algorithm()) {
 			if s != Ed25519ph {
 				o.exchangeSignatures(k, s)
 			}

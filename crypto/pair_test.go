@@ -10,7 +10,6 @@ import (
 	"crypto/sha256"
 	"encoding/asn1"
 	"errors"
-	"maps"
 	"math/big"
 	"reflect"
 	"slices"
@@ -26,13 +25,13 @@ import (
 // pairAlgorithms are the asymmetric algorithms.
 var pairAlgorithms = []Algorithm{
 	AlgorithmRSA2048, AlgorithmRSA3072, AlgorithmRSA4096, AlgorithmECP256, AlgorithmECP384, AlgorithmECP521,
-	AlgorithmECP256K, AlgorithmSM2, AlgorithmEd25519,
+	AlgorithmECP256K, AlgorithmSM2, AlgorithmEd25519, AlgorithmMLDSA44, AlgorithmMLDSA65, AlgorithmMLDSA87,
 }
 
 // allEncryption and allSignature list every scheme, and two invalid names each.
 var (
 	allEncryption = []EncryptionScheme{RSAESOAEPSHA256, RSAESOAEPSHA1, RSAESPKCS1v15, SM2PKE, "RSAES_OAEP_SHA_512", ""}
-	allSignature  = append(slices.Sorted(maps.Keys(signatureSchemes)), "RSA_PSS_SHA_512", "")
+	allSignature  = append(AWSSignatureSchemes(), SM2DSA, MLDSAMu, "RSA_PSS_SHA_512", "")
 )
 
 var testPairs sync.Map // maps each Algorithm to a func() (*PrivateKey, error)
@@ -67,6 +66,11 @@ func storedRSA4096() (*PrivateKey, error) {
 // signedInput returns a valid input for Sign. That is a digest of the scheme's length or, for plain Ed25519, a whole
 // message.
 func signedInput(s SignatureScheme) []byte { return counting(3, cmp.Or(s.DigestBytes(), 100)) }
+
+// verifyingSchemes returns the algorithm's signature schemes that verify their own signatures.
+func verifyingSchemes(a Algorithm) []SignatureScheme {
+	return slices.DeleteFunc(a.SignatureSchemes(), func(s SignatureScheme) bool { return s.VerifyingScheme() != s })
+}
 
 // eachPair runs f for each asymmetric algorithm that is available.
 func eachPair(t *testing.T, f func(t *testing.T, k *PrivateKey)) {
@@ -133,7 +137,7 @@ func TestKeyPairWorksAfterMarshalAndParse(t *testing.T) {
 		if !bytes.Equal(public.DER(), k.Public().DER()) {
 			t.Error("the parsed public key differs from the original")
 		}
-		for _, s := range a.SignatureSchemes() {
+		for _, s := range verifyingSchemes(a) {
 			for _, signer := range []*PrivateKey{k, again} {
 				if !verifies(t, public, s, signedInput(s), mustSign(t, signer, s, signedInput(s))) {
 					t.Errorf("%s: a signature does not verify", s)
@@ -164,7 +168,7 @@ func TestKeyPairWorksAfterMarshalAndParse(t *testing.T) {
 func TestGenerateKeyReturnsANewKeyEachTime(t *testing.T) {
 	for _, a := range []Algorithm{
 		AlgorithmRSA2048, AlgorithmECP256, AlgorithmECP384, AlgorithmECP521, AlgorithmECP256K, AlgorithmSM2,
-		AlgorithmEd25519,
+		AlgorithmEd25519, AlgorithmMLDSA44,
 	} {
 		t.Run(a.String(), func(t *testing.T) {
 			first := testPair(t, a)
@@ -239,7 +243,7 @@ func TestDigestsOfOtherLengthsAreRejected(t *testing.T) {
 	eachPair(t, func(t *testing.T, k *PrivateKey) {
 		for _, s := range k.Algorithm().SignatureSchemes() {
 			for _, size := range []int{0, 1, 31, 32, 33, 47, 48, 49, 63, 64, 65} {
-				if s == Ed25519 || size == s.DigestBytes() {
+				if s.SignsMessage() || size == s.DigestBytes() {
 					continue
 				}
 				if _, err := k.Sign(s, make([]byte, size)); !errors.Is(err, ErrDigestLength) {
@@ -257,7 +261,7 @@ func TestChangedSignaturesAreRejected(t *testing.T) {
 	tier.Slow(t)
 	eachPair(t, func(t *testing.T, k *PrivateKey) {
 		p := k.Public()
-		for _, s := range k.Algorithm().SignatureSchemes() {
+		for _, s := range verifyingSchemes(k.Algorithm()) {
 			digest := signedInput(s)
 			signature := mustSign(t, k, s, digest)
 			for i := 0; i < len(signature); i += 1 + len(signature)/100 { // long signatures are slow to verify
@@ -428,7 +432,7 @@ func TestPairConcurrentUse(t *testing.T) {
 		for worker := range 4 {
 			wg.Go(func() {
 				for range 2 {
-					for _, s := range k.Algorithm().SignatureSchemes() {
+					for _, s := range verifyingSchemes(k.Algorithm()) {
 						digest := signedInput(s)
 						digest[0] = byte(worker)
 						signature, err := k.Sign(s, digest)

@@ -78,8 +78,8 @@ func ParsePrivateKey(a Algorithm, material []byte) (*PrivateKey, error) {
 	return k, nil
 }
 
-// Marshal returns the key material, to be wrapped by a keyring: PKCS #8 DER for RSA, NIST curves and Ed25519,
-// and the 32-byte big-endian scalar for secp256k1 and SM2. The caller must wipe the result.
+// Marshal returns the key material, to be wrapped by a keyring: PKCS #8 DER for RSA, NIST curves, Ed25519 and the
+// seed of ML-DSA, and the 32-byte big-endian scalar for secp256k1 and SM2. The caller must wipe the result.
 func (k *PrivateKey) Marshal() (Secret, error) { return k.impl.marshal() }
 
 // Algorithm returns the key pair's algorithm.

@@ -6,6 +6,7 @@ import (
 	"encoding/asn1"
 	"errors"
 	"fmt"
+	"slices"
 )
 
 var (
@@ -69,6 +70,20 @@ func ParsePublicKey(a Algorithm, der []byte) (*PublicKey, error) {
 	return p, nil
 }
 
+// ParseVerifyingKey is like [ParsePublicKey] for a key of any spec that has the signature scheme. It fails with
+// [ErrScheme] for every other key.
+func ParseVerifyingKey(s SignatureScheme, der []byte) (*PublicKey, error) {
+	for i, info := range algorithms {
+		if !slices.Contains(info.signature, s) {
+			continue
+		}
+		if p, err := ParsePublicKey(Algorithm(i), der); !errors.Is(err, ErrPublicKey) {
+			return p, err
+		}
+	}
+	return nil, ErrScheme
+}
+
 // badPublicKey returns ErrPublicKey with a reason.
 func badPublicKey(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{ErrPublicKey}, args...)...)
@@ -97,10 +112,13 @@ func (p *PublicKey) Algorithm() Algorithm { return p.algorithm }
 
 // Verify reports whether signature is valid for a digest. ECDSA and SM2 signatures must be in strict
 // ASN.1 DER. A malformed signature is invalid, not an error. Verify can fail with [ErrScheme], [ErrDigestLength] or
-// [ErrNotApproved].
+// [ErrNotApproved]. It fails with ErrScheme also if s is not its own [SignatureScheme.VerifyingScheme].
 func (p *PublicKey) Verify(s SignatureScheme, digest, signature []byte) (bool, error) {
 	if err := p.algorithm.checkSignatureScheme(s, digest); err != nil {
 		return false, err
+	}
+	if s.VerifyingScheme() != s {
+		return false, ErrScheme
 	}
 	return p.impl.verify(s, digest, signature), nil
 }

@@ -103,7 +103,7 @@ func (rsaPairs) parsePublic(a Algorithm, info subjectPublicKeyInfo) (*PublicKey,
 func (k *rsaPrivate) marshal() (Secret, error) { return x509.MarshalPKCS8PrivateKey(k.key) }
 
 func (k *rsaPrivate) sign(s SignatureScheme, digest []byte) ([]byte, error) {
-	if !signatureSchemes[s].pss {
+	if !s.info().pss {
 		return rsa.SignPKCS1v15(nil, k.key, s.Hash(), digest)
 	}
 	return rsa.SignPSS(rand.Reader, k.key, s.Hash(), digest, &rsa.PSSOptions{SaltLength: len(digest)})
@@ -142,7 +142,7 @@ func (k *rsaPrivate) decryptPKCS1(ciphertext []byte, size int) (Secret, error) {
 }
 
 func (p *rsaPublic) verify(s SignatureScheme, digest, signature []byte) bool {
-	if !signatureSchemes[s].pss {
+	if !s.info().pss {
 		return rsa.VerifyPKCS1v15(p.key, s.Hash(), digest, signature) == nil
 	}
 	options := &rsa.PSSOptions{SaltLength: rsa.PSSSaltLengthAuto}

@@ -10,7 +10,7 @@ import (
 // skipUnlessAvailable skips a test if FIPS 140-only mode forbids the algorithm. TestNotApproved covers that case.
 func skipUnlessAvailable(t testing.TB, a Algorithm) {
 	t.Helper()
-	if err := a.Available(); notApproved(err) {
+	if err := a.Available(); notApproved(err) || errors.Is(err, ErrNotInBuild) {
 		t.Skip(err)
 	} else if err != nil {
 		t.Fatal(err)

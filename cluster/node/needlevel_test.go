@@ -34,11 +34,11 @@ func TestNeedLevel(t *testing.T) {
 	})
 }
 
-func TestRegionIsCreatedAtTheFloor(t *testing.T) {
+func TestRegionIsCreatedAtTheNewestLevel(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		n := clustertest.New(t, clustertest.Options{Nodes: 1}).Node(0)
-		if level, err := n.MadeWithLevel(); err != nil || level != store.FloorLevel {
-			t.Errorf("the region is made with level %d, %v; want FloorLevel and no error", level, err)
+		if level, err := n.MadeWithLevel(); err != nil || level != store.FeatureLevel {
+			t.Errorf("the region is made with level %d, %v; want FeatureLevel and no error", level, err)
 		}
 	})
 }

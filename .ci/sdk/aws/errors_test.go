@@ -112,7 +112,7 @@ func TestErrorsAboutKeys(t *testing.T) {
 	failsAs[*types.TagException](t, errorOf(root.TagResource(ctx,
 		&kms.TagResourceInput{KeyId: k.id, Tags: append(newTags(1), newTags(1)...)})))
 	for _, in := range []kms.CreateKeyInput{
-		{MultiRegion: new(true)}, {KeySpec: "ML_DSA_44"}, {Origin: "AWS_CLOUDHSM"},
+		{MultiRegion: new(true)}, {KeySpec: "SM2"}, {Origin: "AWS_CLOUDHSM"},
 	} {
 		failsAs[*types.UnsupportedOperationException](t, errorOf(root.CreateKey(ctx, &in)))
 	}

@@ -107,7 +107,7 @@ func ToAPIError(c *Call, err error) *wire.Error {
 			protocol.CodeUnsupportedOperation, c.Action.Name, strings.TrimPrefix(level.Error(), "cluster: "),
 		)
 		return e.With(protocol.ErrorDetails{Reason: protocol.ReasonFeatureLevelTooLow})
-	case errors.Is(err, crypto.ErrNotApproved):
+	case errors.Is(err, crypto.ErrNotApproved), errors.Is(err, crypto.ErrNotInBuild):
 		return wire.NewError(protocol.CodeUnsupportedOperation, c.actionName(), err.Error())
 	case errors.Is(err, node.ErrBehind):
 		return wire.Unavailable("it has not yet applied the log index in "+HeaderMinIndex, time.Second)

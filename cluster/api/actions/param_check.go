@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"math"
 	"slices"
 	"strings"
@@ -19,6 +20,15 @@ const (
 	ReasonNotFIPS = "it is not supported in FIPS-only mode"
 	ReasonIsAlias = "it must be a key id or key ARN, not an alias"
 )
+
+// ErrUnavailableSpec rejects the key spec in param, for which [crypto.Algorithm.Available] has failed.
+func ErrUnavailableSpec(param string, a crypto.Algorithm) *wire.Error {
+	reason := ReasonNotFIPS
+	if errors.Is(a.Available(), crypto.ErrNotInBuild) {
+		reason = "it is not in the FIPS 140-3 module of this node's build"
+	}
+	return wire.InvalidQuoting(param, a.Spec()+strings.TrimPrefix(reason, "it"), reason)
+}
 
 // CheckParams validates a request's parameters against the action's specs: presence, type, limits and enumerations. It
 // returns nil, MissingParameter, InvalidParameter, UnsupportedOperation or Unsupported.Alias. For a dry run,

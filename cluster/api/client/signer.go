@@ -4,6 +4,7 @@ import (
 	"context"
 	stdcrypto "crypto"
 	"crypto/ed25519"
+	"crypto/mldsa"
 	"crypto/rsa"
 	"crypto/tls"
 	"crypto/x509"
@@ -42,8 +43,8 @@ type Signer struct {
 // NewSigner looks up a key version and its public key. ctx limits only the lookup: see [Signer.WithContext]. The caller
 // needs the permissions kms:DescribeKey and kms:GetPublicKey, and kms:AsymmetricSign to sign.
 //
-// The key must be an RSA, NIST curve or Ed25519 key with the usage SIGN/VERIFY. For any other key, the error matches
-// [errors.ErrUnsupported].
+// The key must be an RSA, NIST curve, Ed25519 or ML-DSA key with the usage SIGN/VERIFY. For any other key, the error
+// matches [errors.ErrUnsupported].
 func (c *Client) NewSigner(ctx context.Context, cfg SignerConfig) (*Signer, error) {
 	if cfg.Timeout < 0 {
 		return nil, fmt.Errorf("client: the signer's timeout of %v is negative", cfg.Timeout)
@@ -88,7 +89,8 @@ func (s *Signer) KeyID() string { return s.keyID }
 // KeyVersionID returns the id of the key version. With KeyID, it selects the same public key in a later [SignerConfig].
 func (s *Signer) KeyVersionID() string { return s.versionID }
 
-// Public returns the public key: an *rsa.PublicKey, an *ecdsa.PublicKey or an ed25519.PublicKey. It makes no call.
+// Public returns the public key: an *rsa.PublicKey, an *ecdsa.PublicKey, an ed25519.PublicKey or an *mldsa.PublicKey.
+// It makes no call.
 func (s *Signer) Public() stdcrypto.PublicKey { return s.public }
 
 // WithContext returns a copy of s whose signatures fail once ctx is done.
@@ -106,21 +108,15 @@ func (s *Signer) WithContext(ctx context.Context) *Signer {
 //   - P-256 takes SHA-256, P-384 takes SHA-384, and P-521 takes SHA-512.
 //   - Ed25519 takes no hash, and digest is then the message itself, of 1 to [MaxMessageBytes] bytes. SHA-512 selects
 //     Ed25519ph. Neither takes an [ed25519.Options.Context].
+//   - ML-DSA takes no hash, or nil, and digest is then the message itself, of any length. It honors
+//     [mldsa.Options.Context], and sends only mu. With Go's crypto.MLDSAMu, digest is mu.
 func (s *Signer) Sign(_ io.Reader, digest []byte, opts stdcrypto.SignerOpts) ([]byte, error) {
-	scheme, err := s.schemeFor(opts)
+	req, err := s.requestFor(digest, opts)
 	if err != nil {
 		return nil, err
 	}
-	req := SignRequest{KeyID: s.keyID, KeyVersionID: s.versionID, Algorithm: scheme}
-	switch {
-	case scheme != crypto.Ed25519:
-		req.Digest = digest
-	case len(digest) == 0 || len(digest) > MaxMessageBytes:
-		return nil, unsupported("an Ed25519 key signs 1 to %d bytes, not %d: use an RSA or NIST curve key",
-			MaxMessageBytes, len(digest))
-	default:
-		req.Message = digest
-	}
+	req.KeyID = s.keyID
+	req.KeyVersionID = s.versionID
 	ctx := s.ctx
 	if s.timeout > 0 {
 		var cancel context.CancelFunc
@@ -134,6 +130,49 @@ func (s *Signer) Sign(_ io.Reader, digest []byte, opts stdcrypto.SignerOpts) ([]
 	return resp.Signature, nil
 }
 
+// requestFor returns the algorithm and the input for the arguments of Sign.
+func (s *Signer) requestFor(input []byte, opts stdcrypto.SignerOpts) (SignRequest, error) {
+	if edOpts, ok := opts.(*ed25519.Options); ok && edOpts.Context != "" {
+		return SignRequest{}, unsupported("the signer cannot sign with an Ed25519 context")
+	}
+	if key, ok := s.public.(*mldsa.PublicKey); ok {
+		mu, err := muFor(key, input, opts)
+		return SignRequest{Algorithm: crypto.MLDSAMu, Digest: mu}, err
+	}
+	scheme, err := s.schemeFor(opts)
+	switch {
+	case err != nil:
+		return SignRequest{}, err
+	case !scheme.SignsMessage():
+		return SignRequest{Algorithm: scheme, Digest: input}, nil
+	case len(input) == 0 || len(input) > MaxMessageBytes:
+		return SignRequest{}, unsupported("an %v key signs 1 to %d bytes, not %d: use an RSA, NIST curve or ML-DSA key",
+			s.algorithm, MaxMessageBytes, len(input))
+	}
+	return SignRequest{Algorithm: scheme, Message: input}, nil
+}
+
+// muFor returns the mu that an ML-DSA key signs for the arguments of Sign.
+func muFor(key *mldsa.PublicKey, input []byte, opts stdcrypto.SignerOpts) ([]byte, error) {
+	switch {
+	case opts == nil, opts.HashFunc() == 0:
+	case opts.HashFunc() == stdcrypto.MLDSAMu:
+		return input, nil
+	default:
+		return nil, unsupported("an ML-DSA key cannot sign a %v digest: pass the message, without a hash", opts.HashFunc())
+	}
+	var options mldsa.Options
+	if given, ok := opts.(*mldsa.Options); ok && given != nil {
+		options = *given
+	}
+	h, err := crypto.NewMuHash(key, options.Context)
+	if err != nil {
+		return nil, unsupported("%w", err)
+	}
+	h.Write(input)
+	return h.Sum(nil), nil
+}
+
 // pssSchemes are the schemes that an *rsa.PSSOptions selects.
 var pssSchemes = []crypto.SignatureScheme{crypto.RSAPSSSHA256, crypto.RSAPSSSHA384, crypto.RSAPSSSHA512}
 
@@ -142,8 +181,8 @@ func (s *Signer) schemeFor(opts stdcrypto.SignerOpts) (crypto.SignatureScheme, e
 	if opts == nil {
 		return "", unsupported("the signer needs options that name the hash, such as crypto.SHA256")
 	}
-	if edOpts, ok := opts.(*ed25519.Options); ok && edOpts.Context != "" {
-		return "", unsupported("the signer cannot sign with an Ed25519 context")
+	if options, ok := opts.(*mldsa.Options); ok && options != nil && options.Context != "" {
+		return "", unsupported("the %s key %s cannot sign with an ML-DSA context", s.algorithm.Spec(), s.keyID)
 	}
 	hash := opts.HashFunc()
 	pss, isPSS := opts.(*rsa.PSSOptions)
@@ -174,7 +213,8 @@ func allowsDigestSizedSalt(opts *rsa.PSSOptions) bool {
 	return slices.Contains([]int{rsa.PSSSaltLengthAuto, rsa.PSSSaltLengthEqualsHash, opts.Hash.Size()}, opts.SaltLength)
 }
 
-// tlsSchemes holds the signature schemes that TLS has.
+// tlsSchemes holds the signature schemes that TLS has. ML-DSA needs no entry: crypto/tls derives its only scheme from
+// the public key.
 var tlsSchemes = map[crypto.SignatureScheme]tls.SignatureScheme{
 	crypto.RSAPSSSHA256:   tls.PSSWithSHA256,
 	crypto.RSAPSSSHA384:   tls.PSSWithSHA384,

@@ -92,7 +92,11 @@ func TestSignerSignsCertificatesAndHandshakes(t *testing.T) {
 				}
 			}
 			certificate := must.Get(signer.TLSCertificate(must.Get(selfSign(signer, 0))))
-			for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+			versions := []uint16{tls.VersionTLS12, tls.VersionTLS13}
+			if strings.HasPrefix(spec, "ML_DSA") { // TLS 1.2 has no ML-DSA
+				versions = versions[1:]
+			}
+			for _, version := range versions {
 				if err := handshake(certificate, version); err != nil {
 					t.Errorf("%s: %v", tls.VersionName(version), err)
 				}

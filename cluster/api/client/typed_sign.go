@@ -10,7 +10,7 @@ import (
 	"meridian/crypto"
 )
 
-// MaxMessageBytes limits the message of a MAC or of an Ed25519 signature.
+// MaxMessageBytes limits the message of a MAC, or of an algorithm that signs the message itself.
 const MaxMessageBytes = protocol.MaxMessageBytes
 
 // SignRequest is the input of [Client.Sign].
@@ -21,9 +21,10 @@ type SignRequest struct {
 	KeyVersionID string
 	// Algorithm is required, and must be a scheme of the key spec, such as [crypto.ECDSASHA256] for EC_P256.
 	Algorithm crypto.SignatureScheme
-	// Digest is the hash of the message, not Base64. Every algorithm but [crypto.Ed25519] requires it.
+	// Digest is the hash of the message, not Base64. For [crypto.MLDSAMu], it is the result of [crypto.NewMuHash].
 	Digest []byte
-	// Message takes the place of Digest for [crypto.Ed25519]. It has 1 to [MaxMessageBytes] bytes, and is not Base64.
+	// Message takes the place of Digest for [crypto.Ed25519] and [crypto.MLDSA]. It has 1 to [MaxMessageBytes] bytes,
+	// and is not Base64.
 	Message []byte
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/internal/wire"
@@ -27,12 +28,14 @@ var (
 	digestParam = actions.ParamSpec{
 		Name: paramDigest, Type: actions.TypeBase64, Required: true, Unless: paramMessage,
 		Min: int64(slices.Min(crypto.DigestLengths())), Max: int64(slices.Max(crypto.DigestLengths())),
-		Note: "the message's digest by the algorithm's hash; for SM2DSA, SM3 over Z(A) and the message",
+		Note: "the message's digest by the algorithm's hash; for SM2DSA, SM3 over Z(A) and the message; " +
+			"for ML_DSA_EXTERNAL_MU, which only signs, mu of FIPS 204",
 	}
 	messageParam       = actions.ParamSpec{Name: paramMessage, Type: actions.TypeBase64, Min: 1, Max: protocol.MaxMessageBytes}
 	signedMessageParam = actions.ParamSpec{
 		Name: paramMessage, Type: messageParam.Type, Min: messageParam.Min, Max: messageParam.Max,
-		Note: "Meridian extension: takes the place of Digest for " + string(crypto.Ed25519) + ", which signs the message itself",
+		Note: "Meridian extension: takes the place of Digest for the algorithms that sign the message itself: " +
+			strings.Join(slices.DeleteFunc(slices.Clone(signatureSchemes), signsDigest), ", "),
 	}
 	asymmetricErrors = slices.Concat(
 		actions.AliasOrKeyErrors, []string{protocol.CodeForbiddenKeyVersionNotFound}, actions.CryptoStateErrors,
@@ -45,6 +48,8 @@ const (
 	paramDigest    = "Digest"
 	paramMessage   = "Message"
 )
+
+func signsDigest(scheme string) bool { return !crypto.SignatureScheme(scheme).SignsMessage() }
 
 // pairCall is a call together with the asymmetric key version that it uses.
 type pairCall struct {

@@ -21,7 +21,8 @@ var asymmetricSignAction = actions.Action{
 		actions.DryRunParam,
 	},
 	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{
-		{Path: "Value", Type: "base64", Note: "the signature; RSA: as long as the modulus; Ed25519: 64 bytes; other curves: ASN.1 DER"},
+		{Path: "Value", Type: "base64", Note: "the signature; RSA: as long as the modulus; Ed25519: 64 bytes; " +
+			"other curves: ASN.1 DER; ML-DSA: 2,420, 3,309 or 4,627 bytes"},
 	}),
 	Errors: asymmetricErrors,
 	Handle: handleAsymmetricSign,
@@ -59,6 +60,10 @@ var asymmetricVerifyAction = actions.Action{
 }
 
 func handleAsymmetricVerify(ctx context.Context, c *actions.Call) error {
+	if s := crypto.SignatureScheme(c.Params.Value(paramAlgorithm)); s.VerifyingScheme() != s {
+		return wire.Invalid(paramAlgorithm, "it only signs: send the message with "+string(s.VerifyingScheme())+
+			", or verify with the public key")
+	}
 	digest, err := readSignedInput(c)
 	if err != nil {
 		return err
@@ -85,13 +90,16 @@ func (p *pairCall) signatureScheme() crypto.SignatureScheme {
 func readSignedInput(c *actions.Call) ([]byte, error) {
 	scheme := crypto.SignatureScheme(c.Params.Value(paramAlgorithm))
 	param, other := paramDigest, paramMessage
-	if scheme.DigestBytes() == 0 {
+	if scheme.SignsMessage() {
 		param, other = other, param
 	}
 	switch hasOther := c.Params.Value(other) != ""; {
 	case hasOther && other == paramDigest:
-		return nil, wire.InvalidQuoting(other, string(scheme)+" signs the message itself: send Message, or use "+
-			string(crypto.Ed25519ph), "this algorithm signs the message itself: send Message")
+		reason := string(scheme) + " signs the message itself: send Message"
+		if prehash := scheme.PrehashScheme(); prehash != "" {
+			reason += ", or use " + string(prehash)
+		}
+		return nil, wire.InvalidQuoting(other, reason, "this algorithm signs the message itself: send Message")
 	case hasOther:
 		return nil, wire.InvalidQuoting(other, string(scheme)+" signs a digest: send only Digest",
 			"this algorithm signs a digest: send only Digest")

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
@@ -50,8 +49,7 @@ func isNoPairSpec(spec string) bool { return crypto.AlgorithmOf(spec).Kind() != 
 func handleGenerateDataKeyPair(ctx context.Context, c *actions.Call) (err error) {
 	algorithm := crypto.AlgorithmOf(c.Param(paramPairSpec))
 	if algorithm.Available() != nil {
-		return wire.InvalidQuoting(paramPairSpec, algorithm.Spec()+" is not supported in FIPS-only mode",
-			actions.ReasonNotFIPS)
+		return actions.ErrUnavailableSpec(paramPairSpec, algorithm)
 	}
 	cc := c.Crypto
 	cc.Context, err = c.ParseEncryptionContext(actions.ContextPrefix)

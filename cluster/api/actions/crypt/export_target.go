@@ -51,8 +51,7 @@ func parseExportTarget(c *actions.Call) (*exportTarget, error) {
 	spec := c.Params.Value("WrappingKeySpec")
 	algorithm := crypto.AlgorithmOf(spec)
 	if algorithm.Available() != nil {
-		return nil, wire.InvalidQuoting("WrappingKeySpec", spec+" is not supported in FIPS-only mode",
-			actions.ReasonNotFIPS)
+		return nil, actions.ErrUnavailableSpec("WrappingKeySpec", algorithm)
 	}
 	t := &exportTarget{scheme: crypto.EncryptionScheme(c.Params.Value("WrappingAlgorithm"))}
 	if err := checkScheme("WrappingAlgorithm", t.scheme, crypto.UsageEncrypt, algorithm); err != nil {

@@ -45,7 +45,7 @@ var (
 		sharedNames(crypto.UsageMAC, crypto.UsageKeyAgreement)...)
 	origins = nameTable{{"AWS_KMS", actions.OriginKMS}, {"EXTERNAL", actions.OriginExternal}}
 
-	messageTypes = sharedNames(messageRaw, messageDigest, messagePreHash)
+	messageTypes = sharedNames(messageRaw, messageDigest, messagePreHash, messageMu)
 
 	encryptionAlgorithms = sharedNames(symmetricDefault, crypto.RSAESOAEPSHA1, crypto.RSAESOAEPSHA256)
 	wrappingAlgorithms   = sharedNames(
@@ -53,13 +53,12 @@ var (
 	wrappingSpecs       = sharedNames("RSA_2048", "RSA_3072", "RSA_4096")
 	macAlgorithms       = sharedNames(crypto.SchemeNames(crypto.UsageMAC, crypto.KeySpecs()...)...)
 	agreementAlgorithms = sharedNames(crypto.ECDH)
-	// signingAlgorithms is in the order in which AWS lists those of a key.
-	signingAlgorithms = slices.Concat(
-		nameTable{{"RSASSA_PKCS1_V1_5_SHA_256", string(crypto.RSAPKCS1SHA256)}},
-		sharedNames(crypto.RSAPKCS1SHA384, crypto.RSAPKCS1SHA512),
-		nameTable{{"RSASSA_PSS_SHA_256", string(crypto.RSAPSSSHA256)}},
-		sharedNames(crypto.RSAPSSSHA384, crypto.RSAPSSSHA512),
-		sharedNames(crypto.ECDSASHA256, crypto.ECDSASHA384, crypto.ECDSASHA512, crypto.Ed25519, crypto.Ed25519ph))
+	signingAlgorithms   = func() (t nameTable) {
+		for _, s := range crypto.AWSSignatureSchemes() {
+			t = append(t, nameTable{{s.AWSName(), string(s)}}...)
+		}
+		return t
+	}()
 )
 
 // algorithmsByUsage gives the field that lists the algorithms of a key, and their names.
@@ -83,7 +82,7 @@ func (t nameTable) awsName(native string) string {
 	return ""
 }
 
-var unsupportedSpecs = []string{"SM2", "ML_DSA_44", "ML_DSA_65", "ML_DSA_87", "ML_KEM_512", "ML_KEM_768", "ML_KEM_1024"}
+var unsupportedSpecs = []string{"SM2", "ML_KEM_512", "ML_KEM_768", "ML_KEM_1024"}
 
 // unsupportedValues lists, by field, the values of AWS's enumerations for which Meridian has no equivalent.
 var unsupportedValues = map[string][]string{
@@ -95,10 +94,9 @@ var unsupportedValues = map[string][]string{
 	fieldAlgorithm:               {"SM2PKE"},
 	actions.ParamSourceAlgorithm: {"SM2PKE"},
 	fieldDestinationAlgorithm:    {"SM2PKE"},
-	fieldSigningAlgorithm:        {"SM2DSA", "ML_DSA_SHAKE_256"},
+	fieldSigningAlgorithm:        {"SM2DSA"},
 	fieldWrappingAlgorithm:       {"RSAES_PKCS1_V1_5", "SM2PKE"},
 	fieldWrappingSpec:            {"SM2"},
-	fieldMessageType:             {"EXTERNAL_MU"},
 }
 
 // nativeName translates the value of a field. It rejects any other value: as unsupported if AWS has it, and otherwise

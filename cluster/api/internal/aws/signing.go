@@ -23,7 +23,8 @@ const (
 const (
 	messageRaw     = "RAW"
 	messageDigest  = "DIGEST"
-	messagePreHash = "PRE_HASH" // the SHA-512 of the message, only for Ed25519ph
+	messagePreHash = "PRE_HASH"    // the SHA-512 of the message, only for Ed25519ph
+	messageMu      = "EXTERNAL_MU" // mu of FIPS 204, only for ML-DSA
 )
 
 func translatePublicKey(x *Exchange) {
@@ -42,35 +43,51 @@ func respondPublicKey(x *Exchange, native object, out *wire.Response) {
 	writeKeyType(x.call.LastKey(), out)
 }
 
-func translateSign(x *Exchange) {
+func translateSign(x *Exchange) { x.passSigningFields() }
+
+// passSigningFields translates the fields that Sign and Verify share, and returns the type of the message.
+func (x *Exchange) passSigningFields() (messageType string) {
 	translatePublicKey(x)
 	x.pass(fieldDryRun, strictjson.Boolean)
 	x.algorithm = x.takeRequired(fieldSigningAlgorithm, strictjson.String)
-	scheme := x.nativeName(signingAlgorithms, fieldSigningAlgorithm, x.algorithm)
-	x.setFrom(fieldSigningAlgorithm, "Algorithm", scheme)
-	if scheme != "" {
-		x.passMessage(crypto.SignatureScheme(scheme))
+	scheme := crypto.SignatureScheme(x.nativeName(signingAlgorithms, fieldSigningAlgorithm, x.algorithm))
+	if scheme == "" {
+		return ""
 	}
+	messageType = x.nativeName(messageTypes, fieldMessageType, x.takeOr(fieldMessageType, strictjson.String, messageRaw))
+	x.passMessage(scheme, messageType)
+	if messageType == messageMu {
+		scheme = scheme.MuScheme()
+	}
+	x.setFrom(fieldSigningAlgorithm, "Algorithm", string(scheme))
+	return messageType
 }
 
 // passMessage sets the input of a signature scheme. The request has the message either raw or already hashed.
-func (x *Exchange) passMessage(s crypto.SignatureScheme) {
+func (x *Exchange) passMessage(s crypto.SignatureScheme, messageType string) {
 	text, message := x.takeBlob(fieldMessage)
-	sentType := x.takeOr(fieldMessageType, strictjson.String, messageRaw)
-	messageType := x.nativeName(messageTypes, fieldMessageType, sentType)
 	isPreHash := messageType == messagePreHash
 	isDigest := messageType == messageDigest || isPreHash
+	isMu := messageType == messageMu
 	switch {
-	case s == crypto.Ed25519 && isDigest, s != crypto.Ed25519ph && isPreHash:
+	case s.SignsMessage() && isDigest, s != crypto.Ed25519ph && isPreHash, s.MuScheme() == "" && isMu:
 		x.reject(wire.InvalidQuoting(fieldMessageType, x.algorithm+" does not take the type "+messageType,
 			"the signing algorithm does not take this type"))
+	case isMu && len(message) != s.MuScheme().DigestBytes():
+		x.reject(wire.Invalid(fieldMessage, fmt.Sprintf("mu has %d bytes", s.MuScheme().DigestBytes())))
+	case isMu:
+		x.setFrom(fieldMessage, "Digest", text)
 	case isDigest && len(message) != s.DigestBytes():
 		x.reject(wire.InvalidQuoting(fieldMessage, fmt.Sprintf("a %v digest has %d bytes", s.Hash(), s.DigestBytes()),
 			"its length is not that of the algorithm's digest"))
 	case len(message) > protocol.MaxMessageBytes:
+		advice := "send its digest"
+		if s.MuScheme() != "" {
+			advice = "sign its mu, with the type " + messageMu + ", and verify with the public key"
+		}
 		x.reject(wire.Invalid(fieldMessage, "it is longer than "+actions.Decimal(protocol.MaxMessageBytes)+
-			" bytes; send its digest"))
-	case s == crypto.Ed25519:
+			" bytes; "+advice))
+	case s.SignsMessage():
 		x.set(fieldMessage, text)
 	case isPreHash, isDigest && s != crypto.Ed25519ph: // for that scheme, AWS hashes a DIGEST again
 		x.setFrom(fieldMessage, "Digest", text)
@@ -88,7 +105,10 @@ func respondSign(x *Exchange, native object, out *wire.Response) {
 }
 
 func translateVerify(x *Exchange) {
-	translateSign(x)
+	if x.passSigningFields() == messageMu {
+		const reason = "send the message as RAW, or verify with the public key"
+		x.reject(errUnsupported(fieldMessageType+" "+messageMu, reason).WithCause(fieldMessageType, reason))
+	}
 	x.passBlob("Signature", "Value")
 }
 

@@ -26,6 +26,7 @@ var approvedSpecs = map[string]bool{
 	"Aliyun_AES_256": true, "RSA_2048": true, "RSA_3072": true, "RSA_4096": true,
 	"EC_P256": true, "ECC_NIST_P384": true, "ECC_NIST_P521": true, "ECC_NIST_EDWARDS25519": true,
 	"HMAC_224": true, "HMAC_256": true, "HMAC_384": true, "HMAC_512": true,
+	"ML_DSA_44": true, "ML_DSA_65": true, "ML_DSA_87": true,
 }
 
 type keySpec struct {

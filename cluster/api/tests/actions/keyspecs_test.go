@@ -2,6 +2,7 @@ package actions_test
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 
@@ -53,6 +54,10 @@ func checkSigns(t *testing.T, h *apitest.Harness, key string, scheme crypto.Sign
 		h.Fails(t, protocol.CodeInvalidParameter, "AsymmetricSign", apitest.With(p, "Digest", "-", "Message", p["Digest"]))
 	}
 	signature := h.OK(t, "AsymmetricSign", p).Text("Value")
+	if scheme.VerifyingScheme() != scheme {
+		h.FailsSaying(t, protocol.CodeInvalidParameter, "only signs", "AsymmetricVerify", apitest.With(p, "Value", signature))
+		return
+	}
 	if r := h.OK(t, "AsymmetricVerify", apitest.With(p, "Value", signature)); !strings.Contains(string(r.Raw),
 		`"Value":true`) {
 		t.Errorf("%s: %s, want a valid signature", scheme, r.Raw)
@@ -74,8 +79,9 @@ func checkSignsThroughAWS(t *testing.T, h *apitest.Harness, a crypto.Algorithm) 
 		t.Fatal(err)
 	}
 	key := body.KeyMetadata
-	if len(key.SigningAlgorithms) != len(a.SignatureSchemes()) {
-		t.Errorf("the AWS API lists %v, want a name for each of %v", key.SigningAlgorithms, a.SignatureSchemes())
+	named := slices.DeleteFunc(a.SignatureSchemes(), func(s crypto.SignatureScheme) bool { return s == crypto.MLDSAMu })
+	if len(key.SigningAlgorithms) != len(named) {
+		t.Errorf("the AWS API lists %v, want a name for each of %v", key.SigningAlgorithms, named)
 	}
 	for _, name := range key.SigningAlgorithms {
 		request := apitest.Fields{"KeyId": key.KeyId, "SigningAlgorithm": name, "Message": apitest.B64("message")}

@@ -77,7 +77,7 @@ type Region struct {
 }
 
 func NewTestRegion(tb testing.TB, now func() time.Time) *Region {
-	return NewRegionOf(tb, now, store.FloorLevel, RegionID, Account)
+	return NewRegionOf(tb, now, store.FeatureLevel, RegionID, Account)
 }
 
 func NewRegionOf(tb testing.TB, now func() time.Time, level uint32, id, account string) *Region {

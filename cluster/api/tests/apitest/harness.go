@@ -37,14 +37,14 @@ type Clock struct{ At atomic.Int64 }
 func (c *Clock) Now() time.Time          { return time.Unix(0, c.At.Load()).UTC() }
 func (c *Clock) Advance(d time.Duration) { c.At.Add(int64(d)) }
 
-// NewHarness returns a region with one node, at store.FloorLevel, whose clock stands still. Requests are signed as root.
+// NewHarness returns a region with one node, at store.FeatureLevel, whose clock stands still. Requests are signed as root.
 func NewHarness(tb testing.TB, limits api.Limits) *Harness {
 	return NewHarnessOf(tb, limits, RegionID, Account)
 }
 
 func NewHarnessOf(tb testing.TB, limits api.Limits, region, account string) *Harness {
 	tb.Helper()
-	return NewHarnessAt(tb, store.FloorLevel, limits, region, account)
+	return NewHarnessAt(tb, store.FeatureLevel, limits, region, account)
 }
 
 // NewHarnessAt returns a region at a feature level. Unlike a real one, it accepts writes below store.FloorLevel, so that

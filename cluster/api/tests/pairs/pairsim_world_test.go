@@ -357,7 +357,7 @@ func (r *simRegion) restore(from simBackup, usesList bool) {
 // reinstall replaces the region by an empty one of the same name.
 func (r *simRegion) reinstall() {
 	r.w.logf("%s is installed again", r.ID)
-	r.install(apitest.NewRegionOf(r.w.t, r.Now, store.FloorLevel, r.ID, r.Account))
+	r.install(apitest.NewRegionOf(r.w.t, r.Now, store.FeatureLevel, r.ID, r.Account))
 	r.noteLoss(false)
 }
 

@@ -67,7 +67,7 @@ func (f *Formation) createRegion(ctx context.Context) error {
 				{Provider: wrapped.Provider, KeyId: wrapped.KeyID, Ciphertext: wrapped.Ciphertext},
 			},
 			Canary:       canary,
-			FeatureLevel: store.FloorLevel,
+			FeatureLevel: store.FeatureLevel,
 		}},
 	})
 	if err != nil {

@@ -150,16 +150,13 @@ type Signature struct{ KeyID, KeyVersionID, Value string }
 
 // SignedParam returns the parameter that holds the input of a signature algorithm.
 func SignedParam(algorithm string) string {
-	if SignsMessage(algorithm) {
+	if crypto.SignatureScheme(algorithm).SignsMessage() {
 		return "Message"
 	}
 	return "Digest"
 }
 
-// SignsMessage reports whether a signature algorithm takes the message itself instead of its digest.
-func SignsMessage(algorithm string) bool { return algorithm == string(crypto.Ed25519) }
-
-// AsymmetricSign signs a digest, or a message if the algorithm [SignsMessage].
+// AsymmetricSign signs a digest, or a message if the algorithm signs that itself.
 func (c *Client) AsymmetricSign(ctx context.Context, use KeyPairUse, input string) (Signature, ResponseInfo, error) {
 	return callCrypto[Signature](ctx, c, protocol.ActionAsymmetricSign, encode(use).set(SignedParam(use.Algorithm), input))
 }

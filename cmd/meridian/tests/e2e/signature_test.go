@@ -4,6 +4,7 @@ import (
 	stdcrypto "crypto"
 	"crypto/ecdsa"
 	"crypto/ed25519"
+	"crypto/mldsa"
 	"crypto/rsa"
 	"crypto/x509"
 	"encoding/base64"
@@ -73,6 +74,8 @@ func checkSignature(algorithm string, der, message, signature []byte) error {
 			return ed25519.VerifyWithOptions(key, digest, signature, &ed25519.Options{Hash: hash})
 		}
 		return ed25519.VerifyWithOptions(key, message, signature, &ed25519.Options{})
+	case *mldsa.PublicKey:
+		return mldsa.Verify(key, message, signature, nil)
 	case *ecdsa.PublicKey:
 		if !ecdsa.VerifyASN1(key, digest, signature) {
 			return errWrongSignature
@@ -116,7 +119,7 @@ func TestCheckSignatureRejectsAnotherMessage(t *testing.T) {
 		}
 		for _, scheme := range a.SignatureSchemes() {
 			input := []byte("a message")
-			if scheme != crypto.Ed25519 {
+			if !scheme.SignsMessage() {
 				h, err := pair.Public().NewHash(scheme)
 				if err != nil {
 					t.Fatal(err)

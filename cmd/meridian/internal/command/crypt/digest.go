@@ -173,22 +173,24 @@ func (f *messageFlags) hashMessage(s *cli.Session, hashes ...hash.Hash) error {
 	return err
 }
 
-// readMessage returns the message for ED25519_SHA_512, which the server needs in full.
-func (f *messageFlags) readMessage(s *cli.Session) ([]byte, error) {
+// readMessage returns the message for a scheme that signs it on the server, in full.
+func (f *messageFlags) readMessage(s *cli.Session, scheme crypto.SignatureScheme) ([]byte, error) {
 	message, err := dataio.ReadInput(s, f.in, "the message", protocol.MaxMessageBytes)
 	if errors.Is(err, bounded.ErrTooLong) || err == nil && len(message) == 0 {
 		return nil, clierr.UsageError("%s needs a message of 1 to %d bytes; for any other length, use --algorithm %s",
-			crypto.Ed25519, protocol.MaxMessageBytes, crypto.Ed25519ph)
+			scheme, protocol.MaxMessageBytes, scheme.PrehashScheme())
 	}
 	return message, err
 }
 
 // checkDigestFits rejects a digest that the scheme does not take. It accepts the placeholder of --explain-api.
-func checkDigestFits(digest []byte, scheme string) error {
-	switch want := crypto.SignatureScheme(scheme).DigestBytes(); {
-	case kms.SignsMessage(scheme):
+func checkDigestFits(digest []byte, scheme crypto.SignatureScheme) error {
+	switch want := scheme.DigestBytes(); {
+	case scheme.PrehashScheme() != "":
 		return clierr.UsageError("%s takes the message and not a digest; pass --in, or use --algorithm %s",
-			scheme, crypto.Ed25519ph)
+			scheme, scheme.PrehashScheme())
+	case scheme.SignsMessage():
+		return clierr.UsageError("%s takes the message and not a digest; pass --in", scheme)
 	case want != 0 && want != len(digest):
 		return clierr.UsageError("the digest is %d bytes, but %s needs %d; pass another digest or --algorithm",
 			len(digest), scheme, want)
@@ -198,34 +200,36 @@ func checkDigestFits(digest []byte, scheme string) error {
 
 // inputs returns the bytes to sign or verify for each of the key versions, in the same order: explicit, which is the
 // result of explicitDigest, or else the message if the scheme signs that itself, and otherwise the message's digest.
-// For SM2DSA it also fetches and hashes each version's public key, so those digests differ, and are nil under
+// If the digest depends on the key, it also fetches each version's public key. Those digests differ, and are nil under
 // --explain-api.
 func (f *messageFlags) inputs(
 	ctx context.Context,
 	s *cli.Session,
 	explicit []byte,
-	key, scheme string,
+	key string,
+	scheme crypto.SignatureScheme,
 	versions []string,
 ) ([][]byte, error) {
 	switch {
 	case explicit != nil:
 		return slices.Repeat([][]byte{explicit}, len(versions)), checkDigestFits(explicit, scheme)
-	case kms.SignsMessage(scheme):
-		message, err := f.readMessage(s)
+	case scheme.SignsMessage():
+		message, err := f.readMessage(s, scheme)
 		return slices.Repeat([][]byte{message}, len(versions)), err
-	}
-	if scheme != string(crypto.SM2DSA) {
-		h := cmp.Or(crypto.SignatureScheme(scheme).Hash(), stdcrypto.SHA256).New() // --explain-api may lack a scheme
+	case !scheme.HashesPublicKey():
+		h := cmp.Or(scheme.Hash(), stdcrypto.SHA256).New() // --explain-api may lack a scheme
 		err := f.hashMessage(s, h)
 		return slices.Repeat([][]byte{h.Sum(nil)}, len(versions)), err
 	}
 	hashes := make([]hash.Hash, len(versions))
 	for i, version := range versions {
-		h, err := newSM2Hash(ctx, s, key, version)
+		public, _, err := fetchVerifyingKey(ctx, s, key, version, scheme)
+		if err == nil && !s.Explain {
+			hashes[i], err = public.NewHash(scheme)
+		}
 		if err != nil {
 			return nil, err
 		}
-		hashes[i] = h
 	}
 	if s.Explain {
 		return make([][]byte, len(versions)), nil // unknown without the public key
@@ -238,29 +242,31 @@ func (f *messageFlags) inputs(
 	return all, err
 }
 
-// newSM2Hash fetches the public key of an SM2 key version and returns the message hash for its signatures. It returns
-// nil under --explain-api.
-func newSM2Hash(ctx context.Context, s *cli.Session, key, version string) (hash.Hash, error) {
-	view, err := s.GetPublicKey(ctx, key, version)
+// fetchVerifyingKey fetches the public key of a key version that has the scheme, and also returns the response. The key
+// is nil under --explain-api.
+func fetchVerifyingKey(
+	ctx context.Context, s *cli.Session, key, version string, scheme crypto.SignatureScheme,
+) (*crypto.PublicKey, kms.PublicKey, error) {
+	response, err := s.GetPublicKey(ctx, key, version)
 	if err != nil || s.Explain {
-		return nil, err
+		return nil, response, err
 	}
-	der, err := view.DER()
+	der, err := response.DER()
 	if err != nil {
-		return nil, err
+		return nil, response, err
 	}
-	public, err := crypto.ParsePublicKey(crypto.AlgorithmSM2, der)
-	if err != nil {
-		return nil, fmt.Errorf("invalid public key of version %s in the response: %w", version, err)
+	public, err := crypto.ParseVerifyingKey(scheme, der)
+	if errors.Is(err, crypto.ErrScheme) {
+		err = clierr.UsageError("key %s does not support %s; omit --algorithm", key, scheme.VerifyingScheme())
 	}
-	return public.NewHash(crypto.SM2DSA)
+	return public, response, err
 }
 
 // inputParam encodes a result of inputs as a parameter. A nil input, which occurs only under --explain-api, becomes a
 // placeholder.
 func inputParam(input []byte) string {
 	if input == nil {
-		return kms.Placeholder("Digest", "the message: SM3 over Z(A) of PublicKey and the message")
+		return kms.Placeholder("Digest", "the message: the algorithm's hash over PublicKey and the message")
 	}
 	return base64.StdEncoding.EncodeToString(input)
 }

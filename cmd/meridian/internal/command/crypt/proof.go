@@ -35,14 +35,13 @@ var (
 // The lengths in bytes of the values that the supported algorithms produce.
 var (
 	macLengths   = []int{28, 32, 48, 64}
-	rsaLengths   = []int{256, 384, 512}
 	curveLengths = []int{64, 96, 132} // two numbers side by side
 )
 
 func isMAC(value []byte) bool { return slices.Contains(macLengths, len(value)) }
 
 func isSignature(value []byte) bool {
-	return slices.Contains(rsaLengths, len(value)) || slices.Contains(curveLengths, len(value)) || isDERSignature(value)
+	return crypto.IsSignatureLength(len(value)) || slices.Contains(curveLengths, len(value)) || isDERSignature(value)
 }
 
 // curveSignature is the ASN.1 structure of an ECDSA or SM2 signature.

@@ -2,6 +2,7 @@ package crypt
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/hex"
@@ -13,6 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/dataio"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/crypto"
 )
 
 // signatureView is the result of `meridian sign`.
@@ -46,12 +48,21 @@ ED25519_SHA_512, the default for Ed25519 keys, is the exception: it sends the
 message itself, which must have 1 to 4096 bytes. For other messages, and for a
 digest, use ED25519_PH_SHA_512, which is Ed25519ph of RFC 8032.
 
+ML_DSA_SHAKE_256, the algorithm of ML-DSA keys, takes no digest. The message is
+hashed locally into mu of FIPS 204, which needs the permission kms:GetPublicKey.
+To sign a mu that was computed elsewhere, pass it as the digest, with
+--algorithm ML_DSA_EXTERNAL_MU.
+
 RSA signatures are as long as the modulus, Ed25519 signatures have 64 bytes, and
 those of other curves are ASN.1 DER. openssl can verify a signature written with
 --raw, using the public key from "meridian key export-public". For
 RSA_PSS_SHA_256, the default for RSA keys:
 
-  openssl dgst -sha256 -sigopt rsa_padding_mode:pss -verify pub.pem -signature signature msg`,
+  openssl dgst -sha256 -sigopt rsa_padding_mode:pss -verify pub.pem -signature signature msg
+
+For ML-DSA, with OpenSSL 3.5 or later:
+
+  openssl pkeyutl -verify -pubin -inkey pub.pem -in msg -sigfile signature`,
 		Example: `  meridian sign alias/releases --in app.tar.gz --out app.tar.gz.sig
   meridian sign alias/releases --in msg --raw --out signature
   meridian sign alias/releases --digest-file SHA256 --algorithm RSA_PKCS1_SHA_256 --raw`,
@@ -62,9 +73,13 @@ RSA_PSS_SHA_256, the default for RSA keys:
 		if err != nil {
 			return err
 		}
-		key, scheme, err := resolveAsymmetricKey(ctx, s, keyArg, algorithm, signUsage)
+		key, name, err := resolveAsymmetricKey(ctx, s, keyArg, algorithm, signUsage)
 		if err != nil {
 			return err
+		}
+		scheme := crypto.SignatureScheme(name)
+		if digest == nil { // an explicit digest is mu only if --algorithm says so
+			scheme = cmp.Or(scheme.MuScheme(), scheme)
 		}
 		id, err := resolveVersion(ctx, s, key, version)
 		if err != nil {
@@ -85,7 +100,7 @@ RSA_PSS_SHA_256, the default for RSA keys:
 		if err != nil {
 			return err
 		}
-		use := kms.KeyPairUse{KeyID: key, KeyVersionID: id, Algorithm: scheme, DryRun: dryRun}
+		use := kms.KeyPairUse{KeyID: key, KeyVersionID: id, Algorithm: string(scheme), DryRun: dryRun}
 		body, info, err := s.AsymmetricSign(ctx, use, inputParam(inputs[0]))
 		if err != nil {
 			return err
@@ -103,11 +118,11 @@ RSA_PSS_SHA_256, the default for RSA keys:
 		result := signatureView{
 			KeyID:        body.KeyID,
 			Version:      body.KeyVersionID,
-			Algorithm:    scheme,
+			Algorithm:    string(scheme.VerifyingScheme()),
 			Signature:    body.Value,
 			ResponseInfo: info,
 		}
-		if !kms.SignsMessage(scheme) {
+		if !scheme.VerifyingScheme().SignsMessage() {
 			result.Digest = hex.EncodeToString(inputs[0])
 		}
 		return out.WriteResult(s, result, func(w io.Writer) { fmt.Fprintln(w, body.Value) })

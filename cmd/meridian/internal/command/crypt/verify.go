@@ -1,17 +1,23 @@
 package crypt
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/client"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/dataio"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/crypto"
+	"meridian/store/bounded"
 )
 
 // verifyView is the result of `meridian verify`.
@@ -37,6 +43,10 @@ ASN.1 DER, or r and s side by side as in JWS. Pass the message or digest in the
 same way as for "meridian sign". Without --version, every key version is tried,
 newest first, and the result shows which version matched.
 
+An ML-DSA signature is verified on this host with the key's public key, which
+needs the permission kms:GetPublicKey. The message is read into memory, and may
+have up to 1 GiB.
+
 The exit code is 0 if the signature is valid and 6 if it is not.`,
 		Example: `  meridian verify alias/releases --in app.tar.gz --signature-file app.tar.gz.sig`,
 	}
@@ -60,7 +70,7 @@ The exit code is 0 if the signature is valid and 6 if it is not.`,
 		if err != nil {
 			return err
 		}
-		key, scheme, err := resolveAsymmetricKey(ctx, s, keyArg, algorithm, signUsage)
+		key, name, err := resolveAsymmetricKey(ctx, s, keyArg, algorithm, signUsage)
 		if err != nil {
 			return err
 		}
@@ -68,11 +78,17 @@ The exit code is 0 if the signature is valid and 6 if it is not.`,
 		if err != nil {
 			return err
 		}
-		inputs, err := message.inputs(ctx, s, digest, key, scheme, versions)
+		r := verifyRequest{key, crypto.SignatureScheme(name).VerifyingScheme(), value, versions}
+		var check versionCheck
+		if r.scheme.MuScheme() != "" && digest == nil { // the region verifies only a short message, and no mu
+			check, err = r.checkLocally(ctx, s, &message)
+		} else {
+			check, err = r.checkInRegion(ctx, s, &message, digest)
+		}
 		if err != nil {
 			return err
 		}
-		return verifySignature(ctx, s, verifyRequest{key, scheme, value, versions, inputs})
+		return verifySignature(s, r, check)
 	})
 	v.AddTo(c)
 	cli.FailOverToPartner(c)
@@ -84,26 +100,71 @@ The exit code is 0 if the signature is valid and 6 if it is not.`,
 	return c
 }
 
-// verifyRequest is a signature to check against several key versions. inputs[i] belongs to versions[i].
+// verifyRequest is a signature to check against several key versions.
 type verifyRequest struct {
-	key, scheme string
-	signature   []byte
-	versions    []string
-	inputs      [][]byte
+	key       string
+	scheme    crypto.SignatureScheme
+	signature []byte
+	versions  []string
 }
 
-// verifySignature calls AsymmetricVerify for each version until one accepts the signature, and prints the result. If no
-// version accepts it, the error carries the exit code for a failed verification. A failed call ends the search at once.
-func verifySignature(ctx context.Context, s *cli.Session, v verifyRequest) error {
-	signature, err := signatureForAPI(v.signature, v.scheme)
+// versionCheck verifies the signature of a verifyRequest with versions[i].
+type versionCheck func(i int) (kms.Verification, kms.ResponseInfo, error)
+
+// checkInRegion reads the message, unless there is a digest, and returns a check that calls AsymmetricVerify.
+func (v verifyRequest) checkInRegion(
+	ctx context.Context, s *cli.Session, message *messageFlags, digest []byte,
+) (versionCheck, error) {
+	inputs, err := message.inputs(ctx, s, digest, v.key, v.scheme, v.versions)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	encoded := base64.StdEncoding.EncodeToString(signature)
-	result := verifyView{KeyID: v.key, Algorithm: v.scheme}
+	signature, err := signatureForAPI(v.signature, string(v.scheme))
+	return func(i int) (kms.Verification, kms.ResponseInfo, error) {
+		use := kms.KeyPairUse{KeyID: v.key, KeyVersionID: v.versions[i], Algorithm: string(v.scheme)}
+		return s.AsymmetricVerify(ctx, use, inputParam(inputs[i]), base64.StdEncoding.EncodeToString(signature))
+	}, err
+}
+
+// maxLocalMessageBytes limits the message that checkLocally holds in memory. Go verifies ML-DSA only from a whole
+// message.
+const maxLocalMessageBytes = 1 << 30
+
+// checkLocally reads the whole message, and returns a check that verifies with the version's public key.
+func (v verifyRequest) checkLocally(ctx context.Context, s *cli.Session, message *messageFlags) (versionCheck, error) {
+	whole, err := dataio.ReadInput(s, message.in, "the message", maxLocalMessageBytes)
+	if errors.Is(err, bounded.ErrTooLong) {
+		err = fmt.Errorf(`%w; verify it with openssl, as "meridian sign --help" shows`, err)
+	}
+	return func(i int) (kms.Verification, kms.ResponseInfo, error) {
+		public, response, err := fetchVerifyingKey(ctx, s, v.key, v.versions[i], v.scheme)
+		result := kms.Verification{KeyID: response.KeyID}
+		if err == nil && !s.Explain {
+			result.Valid, err = public.Verify(v.scheme, whole, v.signature)
+		}
+		return result, response.ResponseInfo, err
+	}, err
+}
+
+// isVersionWithheld reports whether an error may concern only one key version. A region withholds the public key of a
+// new version until all of the key's regions are known to have it.
+func isVersionWithheld(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && e.Code == protocol.CodeRejectedUnsupportedOperation && e.Details.Reason != protocol.ReasonWrongKeyType
+}
+
+// verifySignature checks each version until one accepts the signature, and prints the result. If no version accepts it,
+// the error carries the exit code for a failed verification. A failed call ends the search at once, unless the version
+// is withheld.
+func verifySignature(s *cli.Session, v verifyRequest, check versionCheck) error {
+	result := verifyView{KeyID: v.key, Algorithm: string(v.scheme)}
+	var errWithheld error
 	for i, version := range v.versions {
-		use := kms.KeyPairUse{KeyID: v.key, KeyVersionID: version, Algorithm: v.scheme}
-		body, info, err := s.AsymmetricVerify(ctx, use, inputParam(v.inputs[i]), encoded)
+		body, info, err := check(i)
+		if isVersionWithheld(err) {
+			errWithheld = cmp.Or(errWithheld, err)
+			continue
+		}
 		if err != nil {
 			return err
 		}
@@ -118,7 +179,10 @@ func verifySignature(ctx context.Context, s *cli.Session, v verifyRequest) error
 			break
 		}
 	}
-	err = s.Value(result, func(w io.Writer) {
+	if errWithheld != nil && !result.Valid {
+		return errWithheld
+	}
+	err := s.Value(result, func(w io.Writer) {
 		if result.Valid && s.Quiet {
 			fmt.Fprintln(w, result.Version)
 		} else if result.Valid {
