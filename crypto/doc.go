@@ -28,7 +28,7 @@
 //     needs a reserve in cluster/api/actions/key_pair_pool.go. A new MessageType of AWS needs code in
 //     cluster/api/internal/aws/signing.go, and new options of Go's crypto.Signer in cluster/api/client/signer.go.
 //  4. Add the spec to this package's tests, with the standard's test vectors, to cluster/api/testdata/actions.json, to
-//     store/testdata/apply-texts.txt, to the script key_types.txt, and to approvedSpecs in
+//     the lists store/testdata/apply-*.txt, to the script key_types.txt, and to approvedSpecs in
 //     cluster/api/tests/actions/fips_test.go if FIPS 140-3 approves it.
 //  5. Update the help of "meridian sign", docs/guides/keys.md, docs/reference/aws.md and the generated files.
 //

@@ -39,6 +39,7 @@ type wycheproofGroup struct {
 	MaskHash        string             `json:"mgfSha"`
 	PublicKeyDER    hexBytes           `json:"publicKeyDer"`
 	PrivateKeyPKCS8 hexBytes           `json:"privateKeyPkcs8"`
+	PrivateSeed     hexBytes           `json:"privateSeed"`
 	Tests           []wycheproofVector `json:"tests"`
 
 	private *PrivateKey // cached after parsing
@@ -52,6 +53,7 @@ type wycheproofVector struct {
 	Result  string   `json:"result"`
 
 	Key, IV, AAD, Msg, CT, Tag, Label, Sig, IKM, Salt, Info, OKM hexBytes
+	Ctx, Mu                                                      hexBytes
 	Size                                                         int
 }
 
@@ -103,6 +105,8 @@ func TestWycheproof(t *testing.T) {
 		{"rsa_pss_misc", 6, true, checkVerify(RSAPSSSHA512)},
 		{"ecdsa_secp256r1_sha256", 484, true, checkVerify(ECDSASHA256)},
 		{"ecdsa_secp256k1_sha256", 476, false, checkVerify(ECDSASHA256)},
+		{"mldsa_65_verify", 203, true, checkMLDSAVerify},
+		{"mldsa_65_sign_seed", 105, true, checkMLDSASign},
 		{"hmac_sha1", 170, false, checkHMAC(sha1.New)},
 		{"hmac_sha256", 174, true, checkHMAC(sha256.New)},
 		{"hkdf_sha256", 86, true, checkHKDF},

@@ -340,3 +340,21 @@ func TestCachingAVersionKeepsTheOtherVersionsOfItsKey(t *testing.T) {
 		t.Error("the first version is no longer cached")
 	}
 }
+
+// A parsed ML-DSA key takes over 100 KB, so 10,000 of them would need a gigabyte.
+func TestCacheHoldsFewerLargeKeys(t *testing.T) {
+	c, err := newCipherCache("r1")
+	must.OK(t, err)
+	t.Cleanup(c.close)
+	for range 1000 {
+		c.insert(0, crypto.NewKeyID(), cachedVersion{algorithm: crypto.AlgorithmMLDSA44})
+	}
+	table := c.cache.(interface {
+		CleanUp()
+		EstimatedSize() int
+	})
+	table.CleanUp()
+	if got := table.EstimatedSize(); got == 0 || got > 400 {
+		t.Errorf("the cache holds %d keys, want 1 to 400", got)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	stdcrypto "crypto"
 	"crypto/ecdsa"
 	"crypto/ed25519"
+	"crypto/mldsa"
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/sha256"
@@ -163,6 +164,42 @@ func TestSignerHonorsOrRejectsEachOption(t *testing.T) {
 	// A digest of the wrong length is rejected by the server.
 	_, err := ecKey.Sign(nil, make([]byte, 33), stdcrypto.SHA256)
 	wantCode(t, err, client.CodeInvalidParameter)
+}
+
+func TestMLDSASignerHonorsItsContext(t *testing.T) {
+	c := connectTest(t)
+	signer := newSigner(t, c, "ML_DSA_44")
+	public := signer.Public().(*mldsa.PublicKey)
+	message := make([]byte, client.MaxMessageBytes+1)
+	app := &mldsa.Options{Context: "app"}
+	h := must.Get(crypto.NewMuHash(public, app.Context))
+	h.Write(message)
+	for i, test := range []struct {
+		input    []byte
+		opts     stdcrypto.SignerOpts
+		verifyAs *mldsa.Options
+	}{
+		{message, nil, nil},
+		{message, stdcrypto.Hash(0), nil},
+		{message, (*mldsa.Options)(nil), nil},
+		{message, app, app},
+		{h.Sum(nil), stdcrypto.MLDSAMu, app},
+	} {
+		signature := must.Get(signer.Sign(nil, test.input, test.opts))
+		if err := mldsa.Verify(public, message, signature, test.verifyAs); err != nil {
+			t.Errorf("case %d: %v", i, err)
+		}
+	}
+	for want, opts := range map[string]stdcrypto.SignerOpts{
+		"SHA-512 digest":  stdcrypto.SHA512,
+		"not 256":         &mldsa.Options{Context: strings.Repeat("c", 256)},
+		"Ed25519 context": &ed25519.Options{Context: "app"},
+	} {
+		_, err := signer.Sign(nil, make([]byte, 64), opts)
+		wantUnsupported(t, err, want)
+	}
+	_, err := newSigner(t, c, "ECC_NIST_EDWARDS25519").Sign(nil, []byte("message"), app)
+	wantUnsupported(t, err, "ML-DSA context")
 }
 
 func TestNewSignerRejectsKeysThatCannotSign(t *testing.T) {

@@ -51,6 +51,10 @@ const (
 
 func signsDigest(scheme string) bool { return !crypto.SignatureScheme(scheme).SignsMessage() }
 
+func onlySigns(scheme string) bool {
+	return string(crypto.SignatureScheme(scheme).VerifyingScheme()) != scheme
+}
+
 // pairCall is a call together with the asymmetric key version that it uses.
 type pairCall struct {
 	*actions.Call
@@ -182,7 +186,8 @@ func checkScheme[S interface {
 }](param string, chosen S, usage string, a crypto.Algorithm) error {
 	switch possible := crypto.SchemeNames(usage, a.Spec()); {
 	case !slices.Contains(possible, string(chosen)):
-		return errWrongScheme(param, possible...)
+		// Do not suggest the scheme of mu: the caller may have a digest, and the AWS API has no such name.
+		return errWrongScheme(param, slices.DeleteFunc(possible, onlySigns)...)
 	case chosen.Available() != nil:
 		return wire.InvalidQuoting(param, string(chosen)+" is not supported in FIPS-only mode",
 			actions.ReasonNotFIPS)

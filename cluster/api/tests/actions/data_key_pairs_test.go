@@ -22,7 +22,7 @@ func TestDataKeyPairDecryptsToItsPrivateKey(t *testing.T) {
 	h := apitest.NewHarness(t, api.Limits{})
 	key := h.NewKey(t)
 	context := apitest.Fields{"app": "pay"}
-	for _, spec := range []string{"RSA_2048", "RSA_4096", "ECC_NIST_P256", "ECC_NIST_P521", "ECC_NIST_EDWARDS25519"} {
+	for _, spec := range []string{"RSA_2048", "RSA_4096", "ECC_NIST_P256", "ECC_NIST_P521", "ECC_NIST_EDWARDS25519", "ML_DSA_65"} {
 		request := apitest.Fields{"KeyId": key, "KeyPairSpec": spec, "EncryptionContext": context}
 		for operation, hasPlaintext := range map[string]bool{"GenerateDataKeyPair": true, "GenerateDataKeyPairWithoutPlaintext": false} {
 			r := h.OkAWS(t, operation, request)

@@ -144,6 +144,9 @@ func TestInFIPSOnlyMode(t *testing.T) {
 				for _, algorithm := range s.algorithm.SignatureSchemes() {
 					p := apitest.WithSignedInput(p, algorithm)
 					value := call("AsymmetricSign", p).Text("Value")
+					if algorithm.VerifyingScheme() != algorithm && value != "" { // the scheme only signs
+						continue
+					}
 					if r := call("AsymmetricVerify", apitest.With(p, "Value", value)); r.Body["Value"] != true {
 						t.Errorf("%s: AsymmetricVerify returned %s; want Value = true", algorithm, r.Raw)
 					}

@@ -15,7 +15,7 @@ import (
 
 func TestImportedKeyPairKeepsItsPublicKey(t *testing.T) {
 	h := apitest.NewHarness(t, api.Limits{})
-	for _, spec := range []string{"RSA_2048", "EC_P256", "EC_P256K", "ECC_NIST_P521", "ECC_NIST_EDWARDS25519"} {
+	for _, spec := range []string{"RSA_2048", "EC_P256", "EC_P256K", "ECC_NIST_P521", "ECC_NIST_EDWARDS25519", "ML_DSA_65"} {
 		if crypto.AlgorithmOf(spec).Available() != nil {
 			continue
 		}

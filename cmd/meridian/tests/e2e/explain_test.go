@@ -151,6 +151,7 @@ var explained = []struct{ line, actions string }{
 	{"sign alias/a --in JSON --algorithm SM2DSA", "ListKeyVersions GetPublicKey AsymmetricSign"},
 	{"verify alias/a --in JSON --signature-file TOKEN", "DescribeKey ListKeyVersions AsymmetricVerify"},
 	{"sign alias/a --in JSON --algorithm ED25519_SHA_512", "ListKeyVersions AsymmetricSign"},
+	{"sign alias/a --in JSON --algorithm ML_DSA_SHAKE_256", "ListKeyVersions GetPublicKey AsymmetricSign"},
 	{"mac generate alias/a --in JSON --out OUT", "GenerateMac"},
 	{"mac verify alias/a --in JSON --mac-file TOKEN", "VerifyMac"},
 	{"user create app --key alias/a --allow encrypt --policy p", "DescribeKey GetUser GetPolicy GetPolicy " +

@@ -10,6 +10,7 @@ import (
 	"crypto/ed25519"
 	"crypto/elliptic"
 	"crypto/hmac"
+	"crypto/mldsa"
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/sha256"
@@ -26,6 +27,7 @@ import (
 	"meridian/cmd/meridian/internal/loadgen"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
+	"meridian/store/storetest/must"
 )
 
 // signingWorkload describes a signing or MAC operation to benchmark in both Meridian and Vault. It uses the default
@@ -99,41 +101,78 @@ func bareSigner(b *testing.B, key stdcrypto.Signer, keyErr error, input []byte, 
 // small Encrypt call. It needs vault in PATH. The script .ci/checks/compare-vault runs it.
 func BenchmarkVaultSigning(b *testing.B) {
 	small := newUser(harness.StartRegions(b, 1, 1))
-	node := small.region.Nodes[0]
-	pid := small.regions.Running[node].PID()
 	vault := startVault(b, "inmem", "ed25519", "ecdsa-p384", "rsa-4096")
 	for _, w := range signingWorkloads {
 		b.Run(w.algorithm.Spec(), func(b *testing.B) {
 			u, call := w.prepare(small.regions)
 			primitive := w.bare(b, make([]byte, w.inputBytes))
 			waitUntilIdle(u.regions) // After its first RSA key, the node generates spare ones in the background.
-			// The Encrypt load and the signing load go to the same node. CPU time between rounds could belong to
-			// either, so serverLoad counts only the time during a round.
-			meridian := func(u *user, call loadgen.Call, field string) func() measured {
-				key := u.accessKey
-				key.Signature = client.V3
-				signer := loadgen.NewSigner(node.HTTP, key, call)
-				return serverLoad(b, node.HTTP, pid, loadgen.Case{Signers: []*loadgen.Signer{signer}, Check: hasField(field)})
-			}
 			ours, theirs := "Value", "signature"
 			if w.algorithm.Kind() == crypto.KindMAC {
 				ours, theirs = "Mac", "hmac"
 			}
 			results := alternate(
-				meridian(small, small.encrypt(smallSize), "CiphertextBlob"),
-				meridian(u, call, ours),
+				nodeLoad(b, small, small.encrypt(smallSize), "CiphertextBlob"),
+				nodeLoad(b, u, call, ours),
 				func() measured { return measureBare(b, primitive) },
 				serverLoad(b, vault.address, vault.pid, loadgen.Case{Request: w.vaultRequest(vault), Check: hasField(theirs)}),
 			)
 			vault.emptyAuditLog()
-			var floor series
-			for i, encrypt := range results[0] {
-				floor = append(floor, measured{cpu: encrypt.cpu + results[2][i].cpu})
-			}
-			reportRatio(b, "cpu/(primitive+call)", cpuMicroseconds, results[1], floor)
+			reportRatio(b, "cpu/(primitive+call)", cpuMicroseconds, results[1], sumOfCPU(results[0], results[2]))
 			reportRatio(b, "cpu/vault", cpuMicroseconds, results[1], results[3])
 		})
 	}
+}
+
+// BenchmarkMLDSA measures the server's CPU time for signing and verifying a small message, and compares it with the time
+// of the Go primitive alone, plus that of a small Encrypt call.
+func BenchmarkMLDSA(b *testing.B) {
+	small := newUser(harness.StartRegions(b, 1, 1))
+	for algorithm, params := range map[crypto.Algorithm]mldsa.Parameters{
+		crypto.AlgorithmMLDSA44: mldsa.MLDSA44(),
+		crypto.AlgorithmMLDSA65: mldsa.MLDSA65(),
+		crypto.AlgorithmMLDSA87: mldsa.MLDSA87(),
+	} {
+		u, sign := signingWorkload{algorithm: algorithm, inputBytes: smallSize}.prepare(small.regions)
+		root := small.regions.Client(small.region)
+		verify := loadgen.Call{Action: protocol.ActionAsymmetricVerify, Params: maps.Clone(sign.Params)}
+		verify.Params["Value"] = harness.Must[struct{ Value string }](b, root, sign.Action, sign.Params).Value
+		root.Close()
+		key := must.Get(mldsa.GenerateKey(params))
+		public := key.PublicKey()
+		message := make([]byte, smallSize)
+		signature := must.Get(key.Sign(nil, message, nil))
+		compare := func(call loadgen.Call, primitive func()) {
+			b.Run(algorithm.Spec()+"/"+call.Action, func(b *testing.B) {
+				results := alternate(
+					nodeLoad(b, small, small.encrypt(smallSize), "CiphertextBlob"),
+					nodeLoad(b, u, call, "KeyVersionId"),
+					func() measured { return measureBare(b, primitive) },
+				)
+				reportRatio(b, "cpu/(primitive+call)", cpuMicroseconds, results[1], sumOfCPU(results[0], results[2]))
+			})
+		}
+		compare(sign, bareSigner(b, key, nil, message, nil))
+		compare(verify, func() { must.OK(b, mldsa.Verify(public, message, signature, nil)) })
+	}
+}
+
+// nodeLoad is like serverLoad for a user's call to the first node, whose response must have the field. Several loads go
+// to that node, so CPU time between rounds could belong to any of them, and is not counted.
+func nodeLoad(b *testing.B, u *user, call loadgen.Call, field string) func() measured {
+	node := u.region.Nodes[0]
+	key := u.accessKey
+	key.Signature = client.V3
+	c := loadgen.Case{Signers: []*loadgen.Signer{loadgen.NewSigner(node.HTTP, key, call)}, Check: hasField(field)}
+	return serverLoad(b, node.HTTP, u.regions.Running[node].PID(), c)
+}
+
+// sumOfCPU adds the CPU times of two series, round by round.
+func sumOfCPU(first, second series) (sum series) {
+	for i := range first {
+		sum = append(sum, measured{cpu: first[i].cpu + second[i].cpu})
+	}
+	return sum
 }
 
 // prepare creates a key and a user for the workload, and returns the user's call.
