@@ -224,7 +224,7 @@ func TestInvalidStanzas(t *testing.T) {
 
 func TestRecipientAndIdentityEncodings(t *testing.T) {
 	const context = `{"db":"orders"}`
-	recipient, err := EncodeRecipient("alias/a", context)
+	recipient, err := EncodeRecipient(Parameters{Key: "alias/a", Context: []byte(context)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -233,7 +233,7 @@ func TestRecipientAndIdentityEncodings(t *testing.T) {
 		t.Errorf("the recipient holds %s, %s, %v; want %s", name, data, err, want)
 	}
 	if p, err := ParseRecipient(data); err != nil || p.Key != "alias/a" || string(p.Context) != context {
-		t.Errorf("ParseRecipient(%s) = %s, %v", data, p, err)
+		t.Errorf("ParseRecipient(%s) = %+v, %v", data, p, err)
 	}
 	for _, want := range []string{"", context} {
 		identity, err := EncodeIdentity(want)
@@ -245,7 +245,7 @@ func TestRecipientAndIdentityEncodings(t *testing.T) {
 			t.Fatal(err)
 		}
 		if p, err := ParseIdentity(data); err != nil || string(p.Context) != want {
-			t.Errorf("ParseIdentity(%s) = %s, %v; want the context %q", data, p, err, want)
+			t.Errorf("ParseIdentity(%s) = %+v, %v; want the context %q", data, p, err, want)
 		}
 	}
 	for _, data := range []string{``, `{}`, `{"key":"a"}x`, `{"key":"a","region":"b"}`, `{"key":"a","context":[]}`} {

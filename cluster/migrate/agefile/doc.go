@@ -19,8 +19,9 @@
 // The age program passes these to a plugin as Bech32 strings, which start with "age1meridian1" and
 // "AGE-PLUGIN-MERIDIAN-1". Their data is a JSON object without a secret:
 //
-//	{"key":"alias/backups","context":{"db":"orders"}}    a recipient
-//	{"context":{"db":"orders"}}                          an identity
+//	{"key":"alias/backups","context":{"db":"orders"},"pq":true}    a recipient that age takes for post-quantum
+//	{"key":"alias/backups","context":{"db":"orders"}}              a recipient that age takes for classical
+//	{"context":{"db":"orders"}}                                    an identity
 //
 // An empty context is omitted. An identity without a context has no data at all, like that of "age -j meridian".
 // Unknown fields are rejected, because they could be restrictions.

@@ -15,11 +15,13 @@ import (
 type Parameters struct {
 	Key     string          `json:"key,omitempty"`     // an alias, id or ARN; only a recipient has one
 	Context json.RawMessage `json:"context,omitempty"` // the encryption context, as the API takes it
+	// PostQuantum makes a recipient a [PostQuantumRecipient].
+	PostQuantum bool `json:"pq,omitempty"`
 }
 
-// EncodeRecipient returns the string with which age encrypts under a key. contextJSON may be empty.
-func EncodeRecipient(key, contextJSON string) (string, error) {
-	data, err := json.Marshal(Parameters{Key: key, Context: json.RawMessage(contextJSON)})
+// EncodeRecipient returns the string with which age encrypts under a key.
+func EncodeRecipient(p Parameters) (string, error) {
+	data, err := json.Marshal(p)
 	if err != nil {
 		return "", err
 	}
@@ -56,8 +58,8 @@ func ParseIdentity(data []byte) (Parameters, error) {
 		return Parameters{}, nil
 	}
 	p, err := parseParameters(data)
-	if err == nil && p.Key != "" {
-		err = errors.New("it names a key")
+	if err == nil && (p.Key != "" || p.PostQuantum) {
+		err = errors.New("it has the fields of a recipient")
 	}
 	if err != nil {
 		return Parameters{}, fmt.Errorf("invalid identity: %w; create one with meridian file identity", err)

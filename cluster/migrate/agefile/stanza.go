@@ -37,6 +37,16 @@ func (encrypt Recipient) Wrap(fileKey []byte) ([]*age.Stanza, error) {
 	return []*age.Stanza{stanza}, nil
 }
 
+// PostQuantumRecipient writes the same stanza as its Recipient, and tells age that a quantum computer cannot unwrap it,
+// because the master key is symmetric. age then refuses to add a classical recipient, which would expose the file.
+type PostQuantumRecipient struct{ Recipient }
+
+// WrapWithLabels implements [age.RecipientWithLabels].
+func (r PostQuantumRecipient) WrapWithLabels(fileKey []byte) (_ []*age.Stanza, labels []string, _ error) {
+	stanzas, err := r.Wrap(fileKey)
+	return stanzas, []string{"postquantum"}, err
+}
+
 // Identity is an [age.Identity] that unwraps the file key with the function, which decrypts a ciphertext blob.
 type Identity func(blob []byte) (fileKey []byte, err error)
 

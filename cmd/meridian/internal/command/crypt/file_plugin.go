@@ -49,7 +49,7 @@ func (p agePlugin) parseRecipient(data []byte) (age.Recipient, error) {
 	if err != nil {
 		return nil, err
 	}
-	return agefile.Recipient(func(fileKey []byte) (blob []byte, err error) {
+	recipient := agefile.Recipient(func(fileKey []byte) (blob []byte, err error) {
 		err = p.inSession(parameters, func(ctx context.Context, calls *fileKeyCalls) error {
 			key, err := calls.session.KeyRef(ctx, parameters.Key)
 			if err != nil {
@@ -62,7 +62,11 @@ func (p agePlugin) parseRecipient(data []byte) (age.Recipient, error) {
 			return err
 		})
 		return blob, err
-	}), nil
+	})
+	if parameters.PostQuantum {
+		return agefile.PostQuantumRecipient{Recipient: recipient}, nil
+	}
+	return recipient, nil
 }
 
 // hasControllingTerminal reports whether a person may be running age, which gives its plugin only pipes.

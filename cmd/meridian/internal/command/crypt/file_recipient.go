@@ -31,10 +31,15 @@ the region and the access key as any command without flags does.`
 func newFileRecipientCommand() *cobra.Command {
 	var output cliout.PrinterFlags
 	var contexts []string
+	var classical bool
 	c := &cobra.Command{
 		Use:   "recipient KEY",
 		Short: "Print the recipient with which age encrypts under a key",
 		Long: `Prints a recipient for "age -r", which names KEY and the encryption context.
+
+age 1.3 or later takes it for post-quantum, and mixes it only with other such
+recipients. With --classical, age mixes it only with classical ones, through
+which a quantum computer could decrypt the file.
 
 ` + agePluginHelp,
 		Example: `  meridian file recipient alias/backups --context db=orders > recipient.txt`,
@@ -50,7 +55,8 @@ func newFileRecipientCommand() *cobra.Command {
 		if err := cmp.Or(err, cli.CheckNewContext(c.Flag("context"))); err != nil {
 			return err
 		}
-		recipient, err := agefile.EncodeRecipient(key, contextJSON)
+		recipient, err := agefile.EncodeRecipient(
+			agefile.Parameters{Key: key, Context: []byte(contextJSON), PostQuantum: !classical})
 		if err != nil {
 			return err
 		}
@@ -58,6 +64,7 @@ func newFileRecipientCommand() *cobra.Command {
 	}
 	output.AddTo(c)
 	addContextFlag(c, &contexts)
+	c.Flags().BoolVar(&classical, "classical", false, "print a recipient that age mixes with classical keys")
 	return c
 }
 
