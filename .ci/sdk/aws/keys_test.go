@@ -241,3 +241,18 @@ func TestCallerIdentity(t *testing.T) {
 	failsWith(t, "SignatureDoesNotMatch", errorOf(withWrongSecret(t).sts.GetCallerIdentity(t.Context(), nil)))
 	failsWith(t, "InvalidAction", errorOf(root.sts.GetSessionToken(t.Context(), nil)))
 }
+
+func TestLastUsage(t *testing.T) {
+	root := rootOf(t, west)
+	k := root.newSymmetricKey(t)
+	created := root.describe(t, k.id).CreationDate
+	want := &kms.GetKeyLastUsageOutput{
+		KeyId: k.id, KeyCreationDate: created, TrackingStartDate: created, KeyLastUsage: &types.KeyLastUsageData{},
+	}
+	same(t, must(root.GetKeyLastUsage(t.Context(), &kms.GetKeyLastUsageInput{KeyId: k.id}))(t), want)
+
+	must(root.Encrypt(t.Context(), &kms.EncryptInput{KeyId: k.id, Plaintext: plaintext}))(t)
+	got := must(root.GetKeyLastUsage(t.Context(), &kms.GetKeyLastUsageInput{KeyId: k.arn}))(t)
+	want.KeyLastUsage.Timestamp = inDays(t, got.KeyLastUsage.Timestamp, 0)
+	same(t, got, want)
+}

@@ -175,8 +175,8 @@ func (x *Exchange) Translate() *wire.Error {
 	return x.problem
 }
 
-// Respond replaces the action's response with that of the AWS operation, and returns its HTTP status. The error is an
-// internal one.
+// Respond replaces the action's response with that of the AWS operation, and returns its HTTP status. It fails if the
+// action's response has no equivalent.
 func (x *Exchange) Respond() (status int, _ *wire.Error) {
 	out := x.call.Response
 	// The copy is in scratch space, which is wiped like the response itself.

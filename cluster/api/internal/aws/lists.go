@@ -38,9 +38,8 @@ func errInvalidMarker() *wire.Error {
 
 // nativeList returns the entries of a list in the action's response, which has the form {"outer":{"inner":[...]}}.
 func (x *Exchange) nativeList(native object, outer, inner string) []object {
-	list := x.parseNativeWith(x.parser().Object, native.text(outer))
 	var entries []object
-	for _, entry := range x.parseNativeWith(x.parser().Array, list.text(inner)) {
+	for _, entry := range x.nativeEntries(native, outer, inner) {
 		entries = append(entries, x.parseNativeWith(x.parser().Object, wire.UnsafeString(entry.Value)))
 	}
 	return entries

@@ -3,6 +3,7 @@ package aws
 import (
 	"fmt"
 	"strconv"
+	"time"
 
 	"meridian/cluster/api/internal/wire"
 	"meridian/crypto/strictjson"
@@ -25,6 +26,12 @@ func (x *Exchange) parseNativeWith(
 	return fields
 }
 
+// nativeEntries returns the entries of the list outer.inner in an action's response.
+func (x *Exchange) nativeEntries(native object, outer, inner string) []strictjson.Field {
+	list := x.parseNativeWith(x.parser().Object, native.text(outer))
+	return x.parseNativeWith(x.parser().Array, list.text(inner))
+}
+
 // nativeNumber returns an integer in an action's response.
 func (x *Exchange) nativeNumber(native object, name string) int64 {
 	n, err := strconv.ParseInt(native.text(name), 10, 64)
@@ -32,6 +39,19 @@ func (x *Exchange) nativeNumber(native object, name string) int64 {
 		x.reject(x.call.Failure(fmt.Errorf("aws: %s in the response of %s: %w", name, x.action, err)))
 	}
 	return n
+}
+
+// nativeTime returns a timestamp in an action's response, or the zero time if the field is empty.
+func (x *Exchange) nativeTime(native object, name string) time.Time {
+	text := native.text(name)
+	if text == "" {
+		return time.Time{}
+	}
+	t, err := time.Parse(wire.TimeLayout, text)
+	if err != nil {
+		x.reject(x.call.Failure(fmt.Errorf("aws: %s in the response of %s: %w", name, x.action, err)))
+	}
+	return t
 }
 
 func (x *Exchange) checkNative(err *strictjson.Error) {

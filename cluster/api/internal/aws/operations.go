@@ -49,6 +49,7 @@ var operations = map[string]*operation{
 
 	"CreateKey":            kms(protocol.ActionCreateKey, translateCreateKey, respondKeyMetadata),
 	"DescribeKey":          kms(protocol.ActionDescribeKey, translateDescribeKey, respondKeyMetadata),
+	"GetKeyLastUsage":      own(protocol.ActionDescribeKeyUse, translateKeyOnly, respondLastUsage),
 	"EnableKey":            kms(protocol.ActionEnableKey, translateKeyOnly, nil),
 	"DisableKey":           kms(protocol.ActionDisableKey, translateKeyOnly, nil),
 	"ScheduleKeyDeletion":  kms(protocol.ActionScheduleKeyDeletion, translateDeletion, respondDeletion),
@@ -97,8 +98,7 @@ var unsupportedOperations = map[string]string{
 	reasonReplicas: "ReplicateKey UpdatePrimaryRegion",
 	reasonKeyStores: "ConnectCustomKeyStore CreateCustomKeyStore DeleteCustomKeyStore DescribeCustomKeyStores " +
 		"DisconnectCustomKeyStore UpdateCustomKeyStore",
-	"Meridian has no key encapsulation":            "Decapsulate Encapsulate",
-	"meridian key describe shows a key's last use": "GetKeyLastUsage",
+	"Meridian has no key encapsulation": "Decapsulate Encapsulate",
 }
 
 // errUnknownOperation rejects a request whose operation is not served.

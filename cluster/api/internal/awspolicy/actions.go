@@ -52,7 +52,7 @@ var equivalences = []equivalence{
 	{
 		actions:     []string{"kms:DescribeKey"},
 		permissions: []string{"kms:DescribeKey"},
-		included:    []string{"kms:GetKeyRotationStatus", "kms:ListGrants", "kms:ListKeyPolicies"},
+		included:    []string{"kms:GetKeyLastUsage", "kms:GetKeyRotationStatus", "kms:ListGrants", "kms:ListKeyPolicies"},
 	},
 	same("kms:EnableKey"),
 	same("kms:DisableKey"),
@@ -86,7 +86,6 @@ var equivalences = []equivalence{
 	renamed("kms:ListRetirableGrants"),
 	renamed("kms:Encapsulate"),
 	renamed("kms:Decapsulate"),
-	renamed("kms:GetKeyLastUsage"),
 	renamed("kms:CreateKey"),
 	renamed("kms:ListKeys"),
 	{actions: []string{"kms:ListAliases"}, alsoExcepted: []string{"kms:ListAliasesByKeyId"}},

@@ -33,14 +33,15 @@ func document(statements ...string) string {
 // accepted maps valid AWS statements to a text that their translation into Alibaba Cloud's syntax must contain. The
 // text is "" if the statement has no effect here, and is left out of the translation.
 var accepted = map[string]string{
-	allowApp + `'Action':'KMS:sign'`:                                                 `'Action':['kms:AsymmetricSign']`,
-	allowApp + `'Action':'kms:Create*'`:                                              `'Action':['kms:CreateAlias']`,
-	allowApp + `'Action':['kms:CreateGrant','kms:Unknown']`:                          ``,
-	denyApp + `'Action':['kms:Encapsulate','kms:Decapsulate','kms:GetKeyLastUsage']`: ``,
-	denyApp + `'Action':'kms:CreateGrant'`:                                           ``,
-	denyApp + `'Action':'kms:Decrypt'`:                                               `['kms:AsymmetricDecrypt','kms:Decrypt','kms:ExportDataKey']`,
-	denyApp + `'Action':'kms:*'`:                                                     `'Action':['*']`,
-	denyApp + `'NotAction':'kms:Decrypt'`:                                            `'NotAction':['kms:AsymmetricDecrypt','kms:Decrypt']`,
+	allowApp + `'Action':'KMS:sign'`:                               `'Action':['kms:AsymmetricSign']`,
+	allowApp + `'Action':'kms:Create*'`:                            `'Action':['kms:CreateAlias']`,
+	allowApp + `'Action':['kms:CreateGrant','kms:Unknown']`:        ``,
+	denyApp + `'Action':['kms:Encapsulate','kms:Decapsulate']`:     ``,
+	denyApp + `'Action':['kms:DescribeKey','kms:GetKeyLastUsage']`: `'Action':['kms:DescribeKey']`,
+	denyApp + `'Action':'kms:CreateGrant'`:                         ``,
+	denyApp + `'Action':'kms:Decrypt'`:                             `['kms:AsymmetricDecrypt','kms:Decrypt','kms:ExportDataKey']`,
+	denyApp + `'Action':'kms:*'`:                                   `'Action':['*']`,
+	denyApp + `'NotAction':'kms:Decrypt'`:                          `'NotAction':['kms:AsymmetricDecrypt','kms:Decrypt']`,
 
 	`'Effect':'Allow','Action':'kms:Decrypt','Condition':{'Null':{'a':true}},` + toRoot: ``,
 

@@ -223,7 +223,7 @@ var actionsWithoutPath = map[string]string{
 		CreateAlias UpdateAlias DeleteAlias TagResource TagResources UntagResource UntagResources
 		SetKeyPolicy PutKeyPolicy`,
 	"read metadata": `DescribeKey DescribeKeys DescribeKeyVersion DescribeKeyReplicas DescribeKeyUse GetKeyPolicy
-		GetKeyRotationStatus ListKeys ListKeyVersions ListKeyRotations ListKeyPolicies ListKeyUsers ListGrants
+		GetKeyLastUsage GetKeyRotationStatus ListKeys ListKeyVersions ListKeyRotations ListKeyPolicies ListKeyUsers ListGrants
 		ListAliases ListAliasesByKeyId ListResourceTags ListTagResources`,
 }
 

@@ -128,6 +128,7 @@ func TestAWSKeyStates(t *testing.T) {
 		"EnableKey": toggle, "DisableKey": toggle, "EnableKeyRotation": schedule, "DisableKeyRotation": schedule,
 		"ScheduleKeyDeletion": edit, "UpdateKeyDescription": edit, "CreateAlias": edit, "UpdateAlias": edit,
 		"CancelKeyDeletion": {apitest.AWSInvalidState, apitest.AWSInvalidState, ok, apitest.AWSInvalidState},
+		"GetKeyLastUsage":   always,
 		"RotateKeyOnDemand": use,
 	}
 	h := apitest.NewHarness(t, api.Limits{})

@@ -259,7 +259,6 @@ func TestAWSErrorNamesTheUnsupportedOrInvalidInput(t *testing.T) {
 	for _, tc := range []struct{ operation, body, errorType, named string }{
 		{"CreateGrant", `{}`, unsupported, "CreateGrant"},
 		{"Encapsulate", `{}`, unsupported, "Encapsulate"},
-		{"GetKeyLastUsage", `{}`, unsupported, "GetKeyLastUsage"},
 		{"Encrypt2", `{}`, "UnknownOperationException", "Encrypt2"},
 		{"CreateKey", `{"MultiRegion":true}`, unsupported, "MultiRegion"},
 		{"CreateKey", `{"Origin":"AWS_CLOUDHSM"}`, unsupported, "AWS_CLOUDHSM"},

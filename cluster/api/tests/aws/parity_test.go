@@ -72,6 +72,7 @@ var parityCases = []parityCase{
 	{"CreateKey", `"KeySpec":"ECC_NIST_P256","KeyUsage":"SIGN_VERIFY","Tags":` + parityTags,
 		"CreateKey", "KeySpec=EC_P256 Tags=" + parityTags, ""},
 	{"DescribeKey", `"KeyId":"ALIAS"`, "DescribeKey", "KeyId=ALIAS", ""},
+	{"GetKeyLastUsage", `"KeyId":"KEY"`, "DescribeKeyUse", "KeyId=KEY", ""},
 	{"EnableKey", `"KeyId":"KEY"`, "EnableKey", "KeyId=KEY", "Disabled"},
 	{"DisableKey", `"KeyId":"KEY"`, "DisableKey", "KeyId=KEY", ""},
 	{"ScheduleKeyDeletion", `"KeyId":"KEY"`, "ScheduleKeyDeletion", "KeyId=KEY PendingWindowInDays=30", ""},

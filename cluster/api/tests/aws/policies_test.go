@@ -105,6 +105,7 @@ func TestAWSPolicyDecidesEachOperation(t *testing.T) {
 		"EnableKeyRotation":    "kms:*ableKeyRotation",
 		"DisableKeyRotation":   "kms:*ableKeyRotation",
 		"GetKeyRotationStatus": "kms:DescribeKey",
+		"GetKeyLastUsage":      "kms:DescribeKey",
 		"ListKeyPolicies":      "kms:DescribeKey",
 		"ListGrants":           "kms:DescribeKey",
 		"CreateKey":            "",
