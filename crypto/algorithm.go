@@ -6,6 +6,7 @@ import (
 	"crypto/elliptic"
 	"crypto/fips140"
 	"crypto/mldsa"
+	"crypto/mlkem"
 	_ "crypto/sha256" // for the hashes in the tables
 	_ "crypto/sha512"
 	"encoding/asn1"
@@ -38,6 +39,8 @@ const (
 	AlgorithmMLDSA44    Algorithm = 16
 	AlgorithmMLDSA65    Algorithm = 17
 	AlgorithmMLDSA87    Algorithm = 18
+	AlgorithmMLKEM768   Algorithm = 19
+	AlgorithmMLKEM1024  Algorithm = 20
 )
 
 // Kind says what the material of a key is. An unknown algorithm has the kind 0.
@@ -56,6 +59,7 @@ const (
 	UsageSign         = "SIGN/VERIFY"
 	UsageMAC          = "GENERATE_VERIFY_MAC"
 	UsageKeyAgreement = "KEY_AGREEMENT"
+	UsageEncapsulate  = "ENCAPSULATE_DECAPSULATE"
 )
 
 // ECDH names the only scheme for key agreement.
@@ -107,6 +111,9 @@ type algorithmInfo struct {
 	signatureBytes int                // the length of every signature; 0 for RSA and for signatures in ASN.1 DER
 	macScheme      string
 	macHash        stdcrypto.Hash
+
+	encapsulationBytes   int // see [Algorithm.EncapsulationBytes]
+	noImport, noRotation bool
 }
 
 // algorithms is the only table of key specs. It is indexed by Algorithm and is never modified.
@@ -169,12 +176,15 @@ var algorithms = [...]algorithmInfo{
 	AlgorithmMLDSA44: mldsaInfo("ML_DSA_44", mldsa.MLDSA44(), 17),
 	AlgorithmMLDSA65: mldsaInfo("ML_DSA_65", mldsa.MLDSA65(), 18),
 	AlgorithmMLDSA87: mldsaInfo("ML_DSA_87", mldsa.MLDSA87(), 19),
+
+	AlgorithmMLKEM768:  mlkemInfo("768", mlkem768, 2, mlkem.CiphertextSize768),
+	AlgorithmMLKEM1024: mlkemInfo("1024", mlkem1024, 3, mlkem.CiphertextSize1024),
 }
 
 func hmacInfo(spec, scheme string, hash stdcrypto.Hash) algorithmInfo {
 	return algorithmInfo{
 		name: "HMAC-" + hash.String(), spec: spec, awsSpec: spec, level: 8, approved: true, kind: KindMAC,
-		usages: []string{UsageMAC}, materialBytes: hash.Size(), macScheme: scheme, macHash: hash,
+		usages: []string{UsageMAC}, materialBytes: hash.Size(), macScheme: scheme, macHash: hash, noRotation: true,
 	}
 }
 
@@ -232,12 +242,12 @@ func (a Algorithm) FeatureLevel() uint32 { return a.info().level }
 // Kind returns the kind of the algorithm's keys.
 func (a Algorithm) Kind() Kind { return a.info().kind }
 
-// CanImport reports whether the material of a key can be imported, which it can for every known algorithm. See
-// [Algorithm.ImportLevel].
-func (a Algorithm) CanImport() bool { return a.Kind() != 0 }
+// CanImport reports whether the material of a key can be imported. See [Algorithm.ImportLevel].
+func (a Algorithm) CanImport() bool { return a.Kind() != 0 && !a.info().noImport }
 
-// CanRotate reports whether a key can get further versions. A MAC does not name its version, so an HMAC key has only one.
-func (a Algorithm) CanRotate() bool { return a.Kind() != KindMAC }
+// CanRotate reports whether a key can get further versions. HMAC and ML-KEM keys have only one: their results do
+// not name a version, and a wrong version would silently give a wrong result.
+func (a Algorithm) CanRotate() bool { return !a.info().noRotation }
 
 // CanAutoRotate reports whether a key can be rotated on a schedule.
 func (a Algorithm) CanAutoRotate() bool { return a.Kind() == KindCipher }
@@ -265,6 +275,10 @@ func SchemeNames(usage string, specs ...string) (all []string) {
 		case UsageKeyAgreement:
 			if slices.Contains(info.usages, usage) {
 				all = appendNew(all, []string{ECDH})
+			}
+		case UsageEncapsulate:
+			if slices.Contains(info.usages, usage) {
+				all = appendNew(all, []string{MLKEM})
 			}
 		}
 	}

@@ -44,7 +44,9 @@ func TestAlgorithmNumbersAndSchemesAreFixed(t *testing.T) {
 		{AlgorithmMLDSA44, "ML-DSA-44", 0, true, nil, mldsaSigns},
 		{AlgorithmMLDSA65, "ML-DSA-65", 0, true, nil, mldsaSigns},
 		{AlgorithmMLDSA87, "ML-DSA-87", 0, true, nil, mldsaSigns},
-		{19, "algorithm 19", 0, false, nil, nil},
+		{AlgorithmMLKEM768, "ML-KEM-768", 0, true, nil, nil},
+		{AlgorithmMLKEM1024, "ML-KEM-1024", 0, true, nil, nil},
+		{21, "algorithm 21", 0, false, nil, nil},
 	} {
 		a := want.a
 		t.Run(want.name, func(t *testing.T) {
@@ -60,7 +62,7 @@ func TestAlgorithmNumbersAndSchemesAreFixed(t *testing.T) {
 			}
 			wantErr := availability(want.approved)
 			switch {
-			case number < 1 || number > 18:
+			case number < 1 || number > 20:
 				wantErr = ErrAlgorithm
 			case slices.Contains(want.signature, MLDSA) && fips140.Version() == "v1.0.0":
 				wantErr = ErrNotInBuild

@@ -9,8 +9,8 @@
 // encrypts a caller's data into a [Blob] under an encryption [Context], or a [PrivateKey], which signs and decrypts. As
 // in crypto/cipher, methods named Seal and Open perform authenticated encryption and decryption.
 //
-// The keyring, XAES-256-GCM, RSA, ECDSA on the NIST curves, Ed25519 and ML-DSA work with GODEBUG=fips140=only. Their
-// primitives come from the Go Cryptographic Module, but this package derives the subkeys of XAES, outside that module.
+// The keyring, XAES-256-GCM, RSA, ECDSA on the NIST curves, Ed25519, ML-DSA and ML-KEM work with GODEBUG=fips140=only.
+// Their primitives come from the Go Cryptographic Module, but this package derives the subkeys of XAES, outside that module.
 // Version 1.0.0 of the module lacks ML-DSA, which then fails with [ErrNotInBuild]. SM2, SM3 and SM4
 // (github.com/emmansun/gmsm) and secp256k1 (github.com/decred/dcrd) fail in that mode with [ErrNotApproved], as do OAEP
 // with SHA-1 and PKCS #1 v1.5 encryption. docs/design/cryptography.md describes all constructions and their limits.

@@ -400,7 +400,7 @@ func TestRSAPublicKeyInAnotherEncodingIsRejected(t *testing.T) {
 
 // addPairSeeds adds a valid key of each available algorithm to a fuzz target.
 func addPairSeeds(f *testing.F, encode func(*PrivateKey) []byte) {
-	for _, a := range pairAlgorithms {
+	for _, a := range slices.Concat(pairAlgorithms, mlkemAlgorithms) {
 		if a.Available() == nil {
 			f.Add(byte(a), encode(testPair(f, a)))
 		}

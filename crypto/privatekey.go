@@ -79,7 +79,7 @@ func ParsePrivateKey(a Algorithm, material []byte) (*PrivateKey, error) {
 }
 
 // Marshal returns the key material, to be wrapped by a keyring: PKCS #8 DER for RSA, NIST curves, Ed25519 and the
-// seed of ML-DSA, and the 32-byte big-endian scalar for secp256k1 and SM2. The caller must wipe the result.
+// seeds of ML-DSA and ML-KEM, and the 32-byte big-endian scalar for secp256k1 and SM2. The caller must wipe the result.
 func (k *PrivateKey) Marshal() (Secret, error) { return k.impl.marshal() }
 
 // Algorithm returns the key pair's algorithm.

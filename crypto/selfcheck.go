@@ -80,6 +80,9 @@ func checkKeyPair(a Algorithm, material []byte) error {
 		return err
 	}
 	info := a.info()
+	if info.encapsulationBytes > 0 {
+		return checkEncapsulation(private, public)
+	}
 	if err := checkSignature(private, public, info.signature[0]); err != nil || len(info.encryption) == 0 {
 		return err
 	}
@@ -117,6 +120,24 @@ func checkEncryption(private *PrivateKey, public *PublicKey, s EncryptionScheme)
 	}
 	if !decrypted.Equal(text) {
 		return errors.New("decryption returns a different plaintext")
+	}
+	return nil
+}
+
+// checkEncapsulation checks that private recovers a secret that was encapsulated with public.
+func checkEncapsulation(private *PrivateKey, public *PublicKey) error {
+	sent, ciphertext, err := public.Encapsulate()
+	if err != nil {
+		return err
+	}
+	defer sent.Wipe()
+	received, err := private.Decapsulate(ciphertext)
+	if err != nil {
+		return err
+	}
+	defer received.Wipe()
+	if !received.Equal(sent) {
+		return errors.New("decapsulation returns a different secret")
 	}
 	return nil
 }

@@ -54,6 +54,7 @@ type wycheproofVector struct {
 
 	Key, IV, AAD, Msg, CT, Tag, Label, Sig, IKM, Salt, Info, OKM hexBytes
 	Ctx, Mu                                                      hexBytes
+	Seed, EK, M, C, K                                            hexBytes
 	Size                                                         int
 }
 
@@ -111,6 +112,8 @@ func TestWycheproof(t *testing.T) {
 		{"hmac_sha256", 174, true, checkHMAC(sha256.New)},
 		{"hkdf_sha256", 86, true, checkHKDF},
 		{"sm4_gcm", 104, false, checkSM4GCM},
+		{"mlkem_768", 201, true, checkDecapsulation},
+		{"mlkem_768_encaps", 265, true, checkEncapsulationKey},
 	} {
 		t.Run(f.name, func(t *testing.T) {
 			file, err := readWycheproof(f.name)

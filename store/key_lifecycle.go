@@ -115,7 +115,7 @@ func checkSpec(c *storepb.CreateKey, level uint32) error {
 		return rejectInvalid("origin %q, material of %d bytes", c.Origin, len(c.Wrapped))
 	case c.RotationIntervalMs != 0 && (imported || !algorithm.CanAutoRotate()):
 		return rejectInvalid("rotation of a key of spec %q and origin %q", c.Spec, c.Origin)
-	case imported && algorithm.ImportLevel() > level:
+	case imported && !isImportableAt(algorithm, level):
 		return rejectInvalid("origin %q of a key of spec %q", c.Origin, c.Spec)
 	case imported:
 		return nil

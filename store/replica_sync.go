@@ -105,7 +105,7 @@ func checkSyncAt(c *storepb.SyncReplicas, level uint32) error {
 			return errors.New("a key is listed twice")
 		case !isKnownAt(algorithm, level) || s.Spec == defaultSpec || s.Origin != "" && !isImported:
 			return errors.New("a key has an unknown spec or origin")
-		case isImported && algorithm.ImportLevel() > level, s.RotationIntervalMs != 0 && !algorithm.CanAutoRotate():
+		case isImported && !isImportableAt(algorithm, level), s.RotationIntervalMs != 0 && !algorithm.CanAutoRotate():
 			return errors.New("a key is imported or rotates automatically although its spec cannot")
 		case len(tags) > maxSharedTags || checkTags(tags) != nil:
 			return errors.New("the tags of a key are malformed")

@@ -157,6 +157,8 @@ const (
 	ActionGenerateMac                         = "GenerateMac"
 	ActionVerifyMac                           = "VerifyMac"
 	ActionDeriveSharedSecret                  = "DeriveSharedSecret"
+	ActionEncapsulate                         = "Encapsulate"
+	ActionDecapsulate                         = "Decapsulate"
 	ActionGenerateDataKeyPair                 = "GenerateDataKeyPair"
 	ActionGenerateDataKeyPairWithoutPlaintext = "GenerateDataKeyPairWithoutPlaintext"
 

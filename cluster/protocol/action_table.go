@@ -347,6 +347,8 @@ var meridianActions = []Action{
 	{Name: ActionGenerateMac, Kind: KindCrypto, Permissions: []Permission{{"kms:GenerateMac", ResourceKey}}},
 	{Name: ActionVerifyMac, Kind: KindCrypto, Permissions: []Permission{{"kms:VerifyMac", ResourceKey}}},
 	{Name: ActionDeriveSharedSecret, Kind: KindCrypto, Permissions: []Permission{{"kms:DeriveSharedSecret", ResourceKey}}},
+	{Name: ActionEncapsulate, Kind: KindCrypto, Permissions: []Permission{{"kms:Encapsulate", ResourceKey}}},
+	{Name: ActionDecapsulate, Kind: KindCrypto, Permissions: []Permission{{"kms:Decapsulate", ResourceKey}}},
 	{
 		Name: ActionGenerateDataKeyPair, Kind: KindCrypto, HasContext: true,
 		Permissions: []Permission{{"kms:GenerateDataKeyPair", ResourceKey}},

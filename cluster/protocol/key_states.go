@@ -35,7 +35,7 @@ func StateRuleOf(action string) StateRule {
 		ActionExportDataKey, ActionGenerateAndExportDataKey,
 		ActionExportDataKeys, ActionImportDataKeys, ActionTagDataKeys,
 		ActionAsymmetricEncrypt, ActionAsymmetricDecrypt, ActionAsymmetricSign, ActionAsymmetricVerify,
-		ActionGetPublicKey, ActionDeriveSharedSecret:
+		ActionGetPublicKey, ActionDeriveSharedSecret, ActionEncapsulate, ActionDecapsulate:
 		return StateRule{
 			Disabled:        CodeRejectedDisabled,
 			PendingDeletion: CodeRejectedPendingDeletion,

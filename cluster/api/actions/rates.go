@@ -27,6 +27,7 @@ func (c *Call) rateClass() (kind string, perSecond uint32) {
 		return "key-making", rates.KeyMaking
 	case a.TakesRows, strings.HasPrefix(a.Name, "Asymmetric"), strings.HasSuffix(a.Name, protocol.ActionExportDataKey),
 		a.Name == protocol.ActionImportKeyMaterial, a.Name == protocol.ActionDeriveSharedSecret,
+		a.Name == protocol.ActionEncapsulate, a.Name == protocol.ActionDecapsulate,
 		a.Name == protocol.ActionReEncrypt && c.Params.Value(ParamSourceAlgorithm) != "":
 		return "asymmetric", rates.Asymmetric
 	case a.Kind == protocol.KindCrypto:

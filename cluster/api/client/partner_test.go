@@ -71,7 +71,7 @@ func TestCryptographicCallsAndTheirLookupsGoToThePartner(t *testing.T) {
 		BatchDecrypt BatchGenerateDataKey BatchReEncrypt ExportDataKey GenerateAndExportDataKey AsymmetricEncrypt
 		AsymmetricDecrypt AsymmetricSign AsymmetricVerify GetPublicKey GetRandomPassword GenerateRandom DescribeKey
 		DescribeKeyVersion ListKeyVersions GetCallerIdentity GenerateMac VerifyMac DeriveSharedSecret GenerateDataKeyPair
-		GenerateDataKeyPairWithoutPlaintext`)
+		GenerateDataKeyPairWithoutPlaintext Encapsulate Decapsulate`)
 	takesRows := map[string]bool{"ExportDataKeys": true, "ImportDataKeys": true, "TagDataKeys": true}
 	got := map[string]bool{}
 	for _, action := range protocol.Actions() {

@@ -41,8 +41,8 @@ type CreateKeyRequest struct {
 	Description string
 	// KeySpec is Aliyun_AES_256 (the default), or another of [meridian/crypto.KeySpecs], such as RSA_2048 or EC_P256.
 	KeySpec string
-	// KeyUsage is ENCRYPT/DECRYPT, SIGN/VERIFY, GENERATE_VERIFY_MAC or KEY_AGREEMENT. The default is the first of these
-	// that the key spec supports.
+	// KeyUsage is ENCRYPT/DECRYPT, SIGN/VERIFY, GENERATE_VERIFY_MAC, KEY_AGREEMENT or ENCAPSULATE_DECAPSULATE. The default
+	// is the first of these that the key spec supports.
 	KeyUsage string
 	// Origin is Aliyun_KMS (the default), or EXTERNAL for a symmetric key whose material will be imported.
 	Origin string

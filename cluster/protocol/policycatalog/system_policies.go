@@ -17,7 +17,8 @@ var (
 	kmsCryptoActions = quotedActions("kms:",
 		`AsymmetricDecrypt AsymmetricEncrypt AsymmetricSign AsymmetricVerify Decrypt DescribeKey Encrypt GenerateDataKey
 		GenerateDataKeyWithoutPlaintext GetPublicKey GetRandomPassword ListKeyVersions ReEncryptFrom ReEncryptTo
-		DeriveSharedSecret GenerateDataKeyPair GenerateDataKeyPairWithoutPlaintext GenerateMac VerifyMac`)
+		DeriveSharedSecret GenerateDataKeyPair GenerateDataKeyPairWithoutPlaintext GenerateMac VerifyMac
+		Encapsulate Decapsulate`)
 	kmsManageActions = quotedActions("kms:",
 		`CancelKeyDeletion CreateAlias CreateKey CreateKeyVersion DeleteAlias DeleteKeyMaterial DisableKey
 		EnableKey ExportDataKey GenerateAndExportDataKey GetParametersForImport ImportKeyMaterial ScheduleKeyDeletion

@@ -26,6 +26,8 @@ func Actions() []actions.Action {
 		kmsGenerateMacAction,
 		kmsVerifyMacAction,
 		deriveSharedSecretAction,
+		encapsulateAction,
+		decapsulateAction,
 		decryptAction,
 		encryptAction,
 		exportDataKeyAction,

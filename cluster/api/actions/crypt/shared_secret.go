@@ -11,7 +11,10 @@ import (
 	"meridian/crypto"
 )
 
-const paramPeerKey = "PublicKey"
+const (
+	paramPeerKey      = "PublicKey"
+	fieldSharedSecret = "SharedSecret"
+)
 
 var deriveSharedSecretAction = actions.Action{
 	Version: protocol.MeridianVersion,
@@ -24,7 +27,7 @@ var deriveSharedSecretAction = actions.Action{
 		actions.DryRunParam, recipientParam,
 	},
 	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{
-		{Path: "SharedSecret", Type: "base64", Note: "the raw x coordinate; derive keys from it, for example with HKDF"},
+		{Path: fieldSharedSecret, Type: "base64", Note: "the raw x coordinate; derive keys from it, for example with HKDF"},
 	}),
 	Errors: slices.Concat(asymmetricErrors, []string{protocol.CodeUnsupportedOperation}),
 	Handle: handleDeriveSharedSecret,
@@ -50,6 +53,6 @@ func handleDeriveSharedSecret(ctx context.Context, c *actions.Call) error {
 		return err
 	}
 	return runWithPair(ctx, c, crypto.UsageKeyAgreement, parse, derive, func(p *pairCall) {
-		p.Response.Base64("SharedSecret", secret)
+		p.Response.Base64(fieldSharedSecret, secret)
 	})
 }

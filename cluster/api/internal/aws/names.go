@@ -42,7 +42,7 @@ var (
 
 	usages = append(
 		nameTable{{"ENCRYPT_DECRYPT", crypto.UsageEncrypt}, {"SIGN_VERIFY", crypto.UsageSign}},
-		sharedNames(crypto.UsageMAC, crypto.UsageKeyAgreement)...)
+		sharedNames(crypto.UsageMAC, crypto.UsageKeyAgreement, crypto.UsageEncapsulate)...)
 	origins = nameTable{{"AWS_KMS", actions.OriginKMS}, {"EXTERNAL", actions.OriginExternal}}
 
 	messageTypes = sharedNames(messageRaw, messageDigest, messagePreHash, messageMu)
@@ -50,10 +50,11 @@ var (
 	encryptionAlgorithms = sharedNames(symmetricDefault, crypto.RSAESOAEPSHA1, crypto.RSAESOAEPSHA256)
 	wrappingAlgorithms   = sharedNames(
 		crypto.RSAAESKeyWrapSHA256, crypto.RSAAESKeyWrapSHA1, crypto.RSAESOAEPSHA256, crypto.RSAESOAEPSHA1)
-	wrappingSpecs       = sharedNames("RSA_2048", "RSA_3072", "RSA_4096")
-	macAlgorithms       = sharedNames(crypto.SchemeNames(crypto.UsageMAC, crypto.KeySpecs()...)...)
-	agreementAlgorithms = sharedNames(crypto.ECDH)
-	signingAlgorithms   = func() (t nameTable) {
+	wrappingSpecs           = sharedNames("RSA_2048", "RSA_3072", "RSA_4096")
+	macAlgorithms           = sharedNames(crypto.SchemeNames(crypto.UsageMAC, crypto.KeySpecs()...)...)
+	agreementAlgorithms     = sharedNames(crypto.ECDH)
+	encapsulationAlgorithms = sharedNames(crypto.MLKEM)
+	signingAlgorithms       = func() (t nameTable) {
 		for _, s := range crypto.AWSSignatureSchemes() {
 			t = append(t, nameTable{{s.AWSName(), string(s)}}...)
 		}
@@ -70,6 +71,7 @@ var algorithmsByUsage = map[string]struct {
 	crypto.UsageSign:         {"SigningAlgorithms", signingAlgorithms},
 	crypto.UsageMAC:          {"MacAlgorithms", macAlgorithms},
 	crypto.UsageKeyAgreement: {"KeyAgreementAlgorithms", agreementAlgorithms},
+	crypto.UsageEncapsulate:  {"EncapsulationAlgorithms", encapsulationAlgorithms},
 }
 
 // awsName returns the AWS name for one of Meridian's, or "" if there is none.
@@ -82,12 +84,11 @@ func (t nameTable) awsName(native string) string {
 	return ""
 }
 
-var unsupportedSpecs = []string{"SM2", "ML_KEM_512", "ML_KEM_768", "ML_KEM_1024"}
+var unsupportedSpecs = []string{"SM2", "ML_KEM_512"}
 
 // unsupportedValues lists, by field, the values of AWS's enumerations for which Meridian has no equivalent.
 var unsupportedValues = map[string][]string{
 	"KeySpec":                    unsupportedSpecs,
-	"KeyUsage":                   {"ENCAPSULATE_DECAPSULATE"},
 	fieldResourceOwners:          {"OTHER_ACCOUNTS_VIA_RAM"},
 	"CustomerMasterKeySpec":      {"SM2"},
 	fieldPairSpec:                unsupportedSpecs,

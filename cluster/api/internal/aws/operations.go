@@ -42,6 +42,8 @@ var operations = map[string]*operation{
 	"GenerateMac":        own(protocol.ActionGenerateMac, translateGenerateMAC, respondGenerateMAC),
 	"VerifyMac":          own(protocol.ActionVerifyMac, translateVerifyMAC, respondVerifyMAC),
 	"DeriveSharedSecret": own(protocol.ActionDeriveSharedSecret, translateSharedSecret, respondSharedSecret),
+	"Encapsulate":        own(protocol.ActionEncapsulate, translateEncapsulate, respondEncapsulate),
+	"Decapsulate":        own(protocol.ActionDecapsulate, translateDecapsulate, respondDecapsulate),
 
 	"GetPublicKey": kms(protocol.ActionGetPublicKey, translatePublicKey, respondPublicKey),
 	"Sign":         kms(protocol.ActionAsymmetricSign, translateSign, respondSign),
@@ -98,7 +100,6 @@ var unsupportedOperations = map[string]string{
 	reasonReplicas: "ReplicateKey UpdatePrimaryRegion",
 	reasonKeyStores: "ConnectCustomKeyStore CreateCustomKeyStore DeleteCustomKeyStore DescribeCustomKeyStores " +
 		"DisconnectCustomKeyStore UpdateCustomKeyStore",
-	"Meridian has no key encapsulation": "Decapsulate Encapsulate",
 }
 
 // errUnknownOperation rejects a request whose operation is not served.

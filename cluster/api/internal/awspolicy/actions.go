@@ -48,6 +48,8 @@ var equivalences = []equivalence{
 	same("kms:GenerateMac"),
 	same("kms:VerifyMac"),
 	same("kms:DeriveSharedSecret"),
+	same("kms:Encapsulate"),
+	same("kms:Decapsulate"),
 
 	{
 		actions:     []string{"kms:DescribeKey"},
@@ -84,8 +86,6 @@ var equivalences = []equivalence{
 	renamed("kms:RetireGrant"),
 	renamed("kms:RevokeGrant"),
 	renamed("kms:ListRetirableGrants"),
-	renamed("kms:Encapsulate"),
-	renamed("kms:Decapsulate"),
 	renamed("kms:CreateKey"),
 	renamed("kms:ListKeys"),
 	{actions: []string{"kms:ListAliases"}, alsoExcepted: []string{"kms:ListAliasesByKeyId"}},

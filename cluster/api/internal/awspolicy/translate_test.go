@@ -36,7 +36,7 @@ var accepted = map[string]string{
 	allowApp + `'Action':'KMS:sign'`:                               `'Action':['kms:AsymmetricSign']`,
 	allowApp + `'Action':'kms:Create*'`:                            `'Action':['kms:CreateAlias']`,
 	allowApp + `'Action':['kms:CreateGrant','kms:Unknown']`:        ``,
-	denyApp + `'Action':['kms:Encapsulate','kms:Decapsulate']`:     ``,
+	denyApp + `'Action':['kms:Encapsulate','kms:Decapsulate']`:     `'Action':['kms:Decapsulate','kms:Encapsulate']`,
 	denyApp + `'Action':['kms:DescribeKey','kms:GetKeyLastUsage']`: `'Action':['kms:DescribeKey']`,
 	denyApp + `'Action':'kms:CreateGrant'`:                         ``,
 	denyApp + `'Action':'kms:Decrypt'`:                             `['kms:AsymmetricDecrypt','kms:Decrypt','kms:ExportDataKey']`,

@@ -372,6 +372,8 @@ func TestRecipientParameterIsRejected(t *testing.T) {
 	for action, p := range map[string]params{
 		"AsymmetricDecrypt":   apitest.With(version, "CiphertextBlob", ciphertext),
 		"DeriveSharedSecret":  apitest.With(version, "PublicKey", "AA=="),
+		"Encapsulate":         version,
+		"Decapsulate":         apitest.With(version, "CiphertextBlob", "AA=="),
 		"GenerateDataKeyPair": {"KeyId": key, "KeyPairSpec": "EC_P256"},
 		"GenerateRandom":      {"NumberOfBytes": "8"},
 	} {

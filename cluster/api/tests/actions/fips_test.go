@@ -26,7 +26,7 @@ var approvedSpecs = map[string]bool{
 	"Aliyun_AES_256": true, "RSA_2048": true, "RSA_3072": true, "RSA_4096": true,
 	"EC_P256": true, "ECC_NIST_P384": true, "ECC_NIST_P521": true, "ECC_NIST_EDWARDS25519": true,
 	"HMAC_224": true, "HMAC_256": true, "HMAC_384": true, "HMAC_512": true,
-	"ML_DSA_44": true, "ML_DSA_65": true, "ML_DSA_87": true,
+	"ML_DSA_44": true, "ML_DSA_65": true, "ML_DSA_87": true, "ML_KEM_768": true, "ML_KEM_1024": true,
 }
 
 type keySpec struct {
@@ -139,6 +139,12 @@ func TestInFIPSOnlyMode(t *testing.T) {
 				public := apitest.B64(string(apitest.MustGenerate(t, s.algorithm).Public().DER()))
 				if r := call("DeriveSharedSecret", apitest.With(p, "PublicKey", public)); r.Code != "" {
 					t.Errorf("DeriveSharedSecret returned %s; want success", r.Raw)
+				}
+			case usage == crypto.UsageEncapsulate:
+				sent := call("Encapsulate", p)
+				r := call("Decapsulate", apitest.With(p, "CiphertextBlob", sent.Text("CiphertextBlob")))
+				if r.Code != "" || r.Text("SharedSecret") != sent.Text("SharedSecret") {
+					t.Errorf("Decapsulate returned %s; want the secret of %s", r.Raw, sent.Raw)
 				}
 			case usage == apitest.UsageSign:
 				for _, algorithm := range s.algorithm.SignatureSchemes() {

@@ -191,6 +191,16 @@ var guardedPaths = []guardedPath{
 		key:     agreementKind,
 		request: params{"KeyId": "$KEY", "KeyVersionId": "$VERSION", "PublicKey": "$PEER"},
 	},
+	{
+		action:  "Encapsulate",
+		key:     encapsulationKind,
+		request: params{"KeyId": "$KEY", "KeyVersionId": "$VERSION"},
+	},
+	{
+		action:  "Decapsulate",
+		key:     encapsulationKind,
+		request: params{"KeyId": "$KEY", "KeyVersionId": "$VERSION", "CiphertextBlob": "$BLOB"},
+	},
 
 	// The actions for migrating data keys take a list of rows. Each request here holds the fields of one row, which the
 	// helper sendRows sends.
@@ -376,5 +386,17 @@ var guardedPaths = []guardedPath{
 		action:  "DeriveSharedSecret",
 		key:     agreementKind,
 		request: params{"KeyId": "$KEY", "KeyAgreementAlgorithm": "ECDH", "PublicKey": "$PEER"},
+	},
+	{
+		isAWS:   true,
+		action:  "Encapsulate",
+		key:     encapsulationKind,
+		request: params{"KeyId": "$KEY", "EncapsulationAlgorithm": "ML_KEM"},
+	},
+	{
+		isAWS:   true,
+		action:  "Decapsulate",
+		key:     encapsulationKind,
+		request: params{"KeyId": "$KEY", "EncapsulationAlgorithm": "ML_KEM", "SharedSecretCiphertextBlob": "$BLOB"},
 	},
 }

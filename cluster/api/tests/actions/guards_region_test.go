@@ -26,11 +26,12 @@ const (
 type keyKind struct{ spec, usage string }
 
 var (
-	symmetricKind = keyKind{spec: "Aliyun_AES_256", usage: apitest.UsageEncrypt}
-	rsaKind       = keyKind{spec: "RSA_2048", usage: apitest.UsageEncrypt}
-	signingKind   = keyKind{spec: "EC_P256", usage: apitest.UsageSign}
-	agreementKind = keyKind{spec: "EC_P256", usage: crypto.UsageKeyAgreement}
-	macKind       = keyKind{spec: "HMAC_256", usage: crypto.UsageMAC}
+	symmetricKind     = keyKind{spec: "Aliyun_AES_256", usage: apitest.UsageEncrypt}
+	rsaKind           = keyKind{spec: "RSA_2048", usage: apitest.UsageEncrypt}
+	signingKind       = keyKind{spec: "EC_P256", usage: apitest.UsageSign}
+	agreementKind     = keyKind{spec: "EC_P256", usage: crypto.UsageKeyAgreement}
+	macKind           = keyKind{spec: "HMAC_256", usage: crypto.UsageMAC}
+	encapsulationKind = keyKind{spec: "ML_KEM_768", usage: crypto.UsageEncapsulate}
 )
 
 // placeholders maps names such as $KEY to their values in a request.
@@ -41,7 +42,8 @@ type placeholders = map[string]string
 type guardRegion struct {
 	*apitest.Harness
 	caller *apitest.Harness // a user that starts with every permission
-	// The keys whose use the test expects to be rejected. Their material is imported, so that a case can let it expire.
+	// The keys whose use the test expects to be rejected. Their material is imported where the spec allows that, so
+	// that a case can let it expire.
 	guarded   map[keyKind]placeholders
 	spare     map[keyKind]placeholders // keys that stay usable, for a request's second key and a batch's other items
 	common    placeholders             // values that do not depend on the guarded key
@@ -69,6 +71,7 @@ func newGuardRegion(t *testing.T) *guardRegion {
 	for _, kind := range []keyKind{symmetricKind, rsaKind, signingKind, agreementKind, macKind} {
 		r.guarded[kind] = r.placeholdersOf(t, kind, r.newExpiringKey(t, kind))
 	}
+	r.guarded[encapsulationKind] = r.placeholdersOf(t, encapsulationKind, h.NewKeyOf(t, encapsulationKind.spec, ""))
 	for _, kind := range []keyKind{symmetricKind, rsaKind} {
 		r.spare[kind] = r.placeholdersOf(t, kind, h.NewKeyOf(t, kind.spec, kind.usage))
 	}
@@ -117,6 +120,8 @@ func (r *guardRegion) placeholdersOf(t *testing.T, kind keyKind, id string) plac
 	case signingKind:
 		p = apitest.With(p, "Algorithm", "ECDSA_SHA_256", "Digest", apitest.Digest)
 		key["$SIGNATURE"] = r.OK(t, "AsymmetricSign", p).Text("Value")
+	case encapsulationKind:
+		key["$BLOB"] = r.OK(t, "Encapsulate", p).Text("CiphertextBlob")
 	case macKind:
 		key["$SIGNATURE"] = r.OK(t, "GenerateMac", params{"KeyId": id, "Message": apitest.B64("hello")}).Text("Mac")
 	}

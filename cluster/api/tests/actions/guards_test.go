@@ -11,6 +11,7 @@ import (
 	"meridian/cluster/api/internal/aws"
 	"meridian/cluster/api/tests/apitest"
 	"meridian/cluster/protocol"
+	"meridian/crypto"
 	"meridian/store/storetest/tier"
 )
 
@@ -44,14 +45,16 @@ var guardCases = []guardCase{
 	},
 	{
 		name:         "expired material",
+		appliesTo:    hasImportedKey,
 		code:         protocol.CodeRejectedPendingImport,
 		awsCode:      apitest.AWSInvalidState,
 		changeRegion: func(_ *testing.T, r *guardRegion) { r.Clock.Advance(materialLifetime) },
 	},
 	{
-		name:    "deleted material",
-		code:    protocol.CodeRejectedPendingImport,
-		awsCode: apitest.AWSInvalidState,
+		name:      "deleted material",
+		appliesTo: hasImportedKey,
+		code:      protocol.CodeRejectedPendingImport,
+		awsCode:   apitest.AWSInvalidState,
 		changeKey: func(t *testing.T, r *guardRegion, key placeholders) {
 			r.OK(t, "DeleteKeyMaterial", params{"KeyId": key["$KEY"]})
 		},
@@ -112,6 +115,8 @@ var guardCases = []guardCase{
 	},
 }
 
+func hasImportedKey(p guardedPath) bool { return crypto.AlgorithmOf(p.key.spec).CanImport() }
+
 // TestEveryGuardOnEveryPath tries each reason to reject the use of a key (a guard, such as a disabled key) with each
 // kind of request that uses key material (a path). Every request is first sent before the reason applies, and must
 // succeed. That shows that the request is valid, and fills any cache that could later let it through. Once the reason
@@ -132,8 +137,10 @@ func TestEveryGuardOnEveryPath(t *testing.T) {
 				guard.changeRegion(t, r)
 			}
 			if guard.changeKey != nil {
-				for _, key := range r.guarded {
-					guard.changeKey(t, r, key)
+				for kind, key := range r.guarded {
+					if slices.ContainsFunc(paths, func(p guardedPath) bool { return p.key == kind }) {
+						guard.changeKey(t, r, key)
+					}
 				}
 			}
 			for _, path := range paths {

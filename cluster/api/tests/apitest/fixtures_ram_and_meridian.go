@@ -157,6 +157,8 @@ var MoreFixtures = map[string]fixture{
 		peer := MustGenerate(tb, crypto.AlgorithmECP256)
 		return Params{"KeyId": key, "KeyVersionId": h.NewestVersion(tb, key), "PublicKey": B64(string(peer.Public().DER()))}
 	},
+	"Encapsulate":                         EncapsulationFixture,
+	"Decapsulate":                         DecapsulationFixture,
 	"GenerateDataKeyPair":                 keyFixture("Enabled", "KeyPairSpec", "EC_P256", "EncryptionContext", `{"a":"b"}`),
 	"GenerateDataKeyPairWithoutPlaintext": keyFixture("Enabled", "KeyPairSpec", "EC_P256"),
 	"GenerateRandom":                      func(testing.TB, *Harness) Params { return Params{"NumberOfBytes": "16"} },
@@ -214,4 +216,16 @@ func FixtureOf(tb testing.TB, h *Harness, a *actions.Action) Params {
 		p[RowsParam] = "rows"
 	}
 	return p
+}
+
+// EncapsulationFixture creates an ML-KEM key, and returns the parameters that name it.
+func EncapsulationFixture(tb testing.TB, h *Harness) Params {
+	key := h.NewKeyOf(tb, "ML_KEM_768", "")
+	return Params{"KeyId": key, "KeyVersionId": h.NewestVersion(tb, key)}
+}
+
+// DecapsulationFixture is like EncapsulationFixture, and adds a ciphertext.
+func DecapsulationFixture(tb testing.TB, h *Harness) Params {
+	p := EncapsulationFixture(tb, h)
+	return With(p, "CiphertextBlob", h.OK(tb, "Encapsulate", p).Text("CiphertextBlob"))
 }

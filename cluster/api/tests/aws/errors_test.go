@@ -37,7 +37,7 @@ var (
 	nativeNames = regexp.MustCompile(`Aliyun|\bEC_|ENCRYPT/|SIGN/|\bRSA_P[SK]|\bAsymmetric[A-Z]|KeyVersion|ByKeyId|` +
 		`UpdateRotationPolicy|KeepKeyDisabled|RotationInterval|\b(Algorithm|Digest|Value|Scope|PageSize)\b`)
 	namedField       = regexp.MustCompile(`(?:The value of|Required parameter) (\w+)`)
-	dryRunOperations = regexp.MustCompile(`^(Encrypt|Decrypt|ReEncrypt|GenerateDataKey.*|.*Mac|Sign|Verify|Derive.*)$`)
+	dryRunOperations = regexp.MustCompile(`^(Encrypt|Decrypt|ReEncrypt|GenerateDataKey.*|.*Mac|Sign|Verify|Derive.*|.*capsulate)$`)
 )
 
 // Each field of each AWS operation gets several invalid values. The errors must use AWS's names, and not those of
@@ -48,7 +48,7 @@ func TestAWSErrorsUseAWSNamesAlsoInDryRuns(t *testing.T) {
 		apitest.AbsentKey, "alias/absent", apitest.AWSARN("us-east-1", "key/"+apitest.AbsentKey), h.NewKey(t),
 		h.KeyIn(t, "Disabled"), h.KeyIn(t, "PendingDeletion"), h.KeyIn(t, "PendingImport"),
 		h.NewKeyOf(t, "HMAC_384", ""), h.NewKeyOf(t, "EC_P256K", ""), h.NewKeyOf(t, "ECC_NIST_P384", "KEY_AGREEMENT"),
-		h.SharedKey(t, "RSA_2048", apitest.UsageSign),
+		h.SharedKey(t, "RSA_2048", apitest.UsageSign), h.NewKeyOf(t, "ML_KEM_1024", ""),
 	}
 	for _, tc := range parityCases {
 		valid := tc.request(t, newParityKey(t, h, tc.key))

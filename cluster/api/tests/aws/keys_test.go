@@ -258,13 +258,13 @@ func TestAWSErrorNamesTheUnsupportedOrInvalidInput(t *testing.T) {
 	keys := strings.NewReplacer("KEY", h.NewKey(t), "PAIR", h.SharedKey(t, "RSA_2048", apitest.UsageEncrypt))
 	for _, tc := range []struct{ operation, body, errorType, named string }{
 		{"CreateGrant", `{}`, unsupported, "CreateGrant"},
-		{"Encapsulate", `{}`, unsupported, "Encapsulate"},
 		{"Encrypt2", `{}`, "UnknownOperationException", "Encrypt2"},
 		{"CreateKey", `{"MultiRegion":true}`, unsupported, "MultiRegion"},
 		{"CreateKey", `{"Origin":"AWS_CLOUDHSM"}`, unsupported, "AWS_CLOUDHSM"},
 		{"CreateKey", `{"KeySpec":"SM2"}`, unsupported, "SM2"},
-		{"CreateKey", `{"KeySpec":"ML_KEM_768","KeyUsage":"ENCAPSULATE_DECAPSULATE"}`, unsupported, "ML_KEM_768"},
-		{"CreateKey", `{"KeyUsage":"ENCAPSULATE_DECAPSULATE"}`, unsupported, "ENCAPSULATE_DECAPSULATE"},
+		{"CreateKey", `{"KeySpec":"ML_KEM_512","KeyUsage":"ENCAPSULATE_DECAPSULATE"}`, unsupported, "ML_KEM_512"},
+		{"CreateKey", `{"KeyUsage":"ENCAPSULATE_DECAPSULATE"}`, invalid, "KeyUsage"},
+		{"CreateKey", `{"KeySpec":"ML_KEM_768","KeyUsage":"ENCAPSULATE_DECAPSULATE","Origin":"EXTERNAL"}`, invalid, "imported"},
 		{"GenerateDataKeyPair", `{"KeyId":"KEY","KeyPairSpec":"ML_KEM_512"}`, unsupported, "ML_KEM_512"},
 		{"GenerateDataKeyPair", `{"KeyId":"KEY","KeyPairSpec":"ML_DSA_87"}`, "", "PrivateKeyPlaintext"},
 		{"ListKeys", `{"ResourceOwners":["SELF"]}`, "", "KeyArn"},

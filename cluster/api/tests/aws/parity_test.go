@@ -65,6 +65,9 @@ var parityCases = []parityCase{
 	{"VerifyMac", awsMAC + `,"Mac":"SIGNATURE"`, "VerifyMac", "KeyId=KEY Message=aGVsbG8= Mac=SIGNATURE", "HMAC"},
 	{"DeriveSharedSecret", `"KeyId":"KEY","KeyAgreementAlgorithm":"ECDH","PublicKey":"BLOB"`,
 		"DeriveSharedSecret", "KeyId=KEY KeyVersionId=VERSION PublicKey=BLOB", "ECDH"},
+	{"Encapsulate", `"KeyId":"KEY","EncapsulationAlgorithm":"ML_KEM"`, "Encapsulate", "KeyId=KEY KeyVersionId=VERSION", "KEM"},
+	{"Decapsulate", `"KeyId":"KEY","EncapsulationAlgorithm":"ML_KEM","SharedSecretCiphertextBlob":"BLOB"`,
+		"Decapsulate", "KeyId=KEY KeyVersionId=VERSION CiphertextBlob=BLOB", "KEM"},
 	{"GenerateRandom", `"NumberOfBytes":8`, "GenerateRandom", "NumberOfBytes=8", ""},
 	{"GetPublicKey", `"KeyId":"KEY"`, "GetPublicKey", "KeyId=KEY KeyVersionId=VERSION", "EC"},
 	{"Sign", awsSigning, "AsymmetricSign", nativeSigning, "EC"},
@@ -111,7 +114,7 @@ var parityCases = []parityCase{
 
 // newParityKey creates a key with an alias. It returns the placeholders of parityCase, each followed by its value, as
 // strings.NewReplacer takes them. The parameter kind selects the key:
-//   - RSA, EC, ECDH or HMAC: a key of that type
+//   - RSA, EC, ECDH, KEM or HMAC: a key of that type
 //   - External: a key with imported material
 //   - Token: a key that is pending import, with its token as SIGNATURE and wrapped material as BLOB
 //   - a key state, such as Disabled: a symmetric key in that state
@@ -131,6 +134,10 @@ func newParityKey(t *testing.T, h *apitest.Harness, kind string) []string {
 		p := apitest.MoreFixtures["DeriveSharedSecret"](t, h)
 		key = p["KeyId"]
 		blob = p["PublicKey"]
+	case "KEM":
+		p := apitest.DecapsulationFixture(t, h)
+		key = p["KeyId"]
+		blob = p["CiphertextBlob"]
 	case "HMAC":
 		key = h.NewKeyOf(t, "HMAC_256", "")
 		signature = h.OK(t, "GenerateMac", params{"KeyId": key, "Message": "aGVsbG8="}).Text("Mac")

@@ -179,6 +179,9 @@ func (s shell) KeyAccessMenu(k kms.Key) menu {
 	case crypto.UsageKeyAgreement:
 		create.label = "Create a user who may derive shared secrets with this key"
 		allow = "key-agreement"
+	case crypto.UsageEncapsulate:
+		create.label = "Create a user who may encapsulate and decapsulate with this key"
+		allow = "encapsulate,decapsulate"
 	}
 	calls := inHome(k.Pairing,
 		newCall("Save the key's policy", "key policy get", k.ID).with("--out", "policy.json"),

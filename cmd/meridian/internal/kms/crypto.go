@@ -217,6 +217,13 @@ func (c *Client) DeriveSharedSecret(ctx context.Context, key, version, publicKey
 	return result.SharedSecret, err
 }
 
+// Decapsulate returns the shared secret in an ML-KEM ciphertext. The caller wipes the result.
+func (c *Client) Decapsulate(ctx context.Context, key, version, ciphertext string) (client.Plaintext, error) {
+	p := params{"KeyId": key, "KeyVersionId": version, "CiphertextBlob": ciphertext}
+	result, err := get[struct{ SharedSecret client.Plaintext }](ctx, c, protocol.ActionDecapsulate, p)
+	return result.SharedSecret, err
+}
+
 // PublicKey is the public key of one version of a key pair.
 type PublicKey struct {
 	KeyID     string `json:"key_id"`

@@ -44,7 +44,7 @@ func newUserOfKey(r *harness.Regions, name, keyID string) *user {
 	defer root.Close()
 	policy := fmt.Sprintf(`{"Version":"1","Statement":[{"Effect":"Allow",
 		"Action":["kms:Encrypt","kms:Decrypt","kms:GenerateDataKey","kms:UpdateKeyDescription",
-			"kms:AsymmetricSign","kms:AsymmetricVerify","kms:GenerateMac"],
+			"kms:AsymmetricSign","kms:AsymmetricVerify","kms:GenerateMac","kms:Encapsulate","kms:Decapsulate"],
 		"Resource":"acs:kms:%s:%s:key/%s"}]}`, region.ID, devregion.Account, keyID)
 	var created struct {
 		AccessKey struct{ AccessKeyId, AccessKeySecret string }

@@ -42,6 +42,8 @@ var unwipedSecrets = map[string][]string{
 	},
 	"it is a test value, or no secret": {
 		"cluster/api/actions/key.parseTagToken: position",
+		"command/backup.keyTrial.checkEncapsulation: got",
+		"command/backup.keyTrial.checkEncapsulation: want",
 		"command/backup.keyTrial.checkEncryption: result.Plaintext",
 		"command/backup.keyTrial.checkKeyAgreement: got",
 		"command/backup.keyTrial.checkKeyAgreement: want",

@@ -25,7 +25,7 @@ type keyUseCounts struct {
 	Decrypted       uint64 `json:"decrypted"`
 	Signed          uint64 `json:"signed"`
 	ComputedMAC     uint64 `json:"computed_mac"`
-	DerivedSecret   uint64 `json:"derived_secret"`
+	DerivedSecret   uint64 `json:"derived_secret"` // by key agreement or decapsulation
 	WithoutMaterial uint64 `json:"without_material"`
 }
 
@@ -74,6 +74,9 @@ func (u *keyUseCounts) exercisePage(ctx context.Context, s *cli.Session, region 
 		case k.Usage == crypto.UsageKeyAgreement:
 			u.DerivedSecret++
 			check = (*keyTrial).checkKeyAgreement
+		case k.Usage == crypto.UsageEncapsulate:
+			u.DerivedSecret++
+			check = (*keyTrial).checkEncapsulation
 		default:
 			u.Decrypted++
 		}
@@ -176,9 +179,12 @@ func (t *keyTrial) checkKeyAgreement() bool {
 	var peer *crypto.PrivateKey
 	var want crypto.Secret
 	var got client.Plaintext
-	peer, t.err = crypto.GenerateKey(t.key.Algorithm())
+	public := t.fetchPublicKey()
 	if t.err == nil {
-		want, t.err = t.secretWith(peer)
+		peer, t.err = crypto.GenerateKey(t.key.Algorithm())
+	}
+	if t.err == nil {
+		want, t.err = peer.SharedSecret(public)
 	}
 	if t.err == nil {
 		peerKey := base64.StdEncoding.EncodeToString(peer.Public().DER())
@@ -187,19 +193,32 @@ func (t *keyTrial) checkKeyAgreement() bool {
 	return t.err == nil && string(got) == base64.StdEncoding.EncodeToString(want)
 }
 
-// secretWith returns the secret that peer derives from the public key of the key's primary version.
-func (t *keyTrial) secretWith(peer *crypto.PrivateKey) (crypto.Secret, error) {
-	fetched, err := t.session.GetPublicKey(t.ctx, t.key.ID.String(), t.key.PrimaryVersion.String())
-	if err != nil {
-		return nil, err
+// checkEncapsulation reports whether the key recovers a secret that this process has encapsulated.
+func (t *keyTrial) checkEncapsulation() bool {
+	var ciphertext []byte
+	var want crypto.Secret
+	var got client.Plaintext
+	public := t.fetchPublicKey()
+	if t.err == nil {
+		want, ciphertext, t.err = public.Encapsulate()
 	}
-	der, err := fetched.DER()
-	if err != nil {
-		return nil, err
+	if t.err == nil {
+		blob := base64.StdEncoding.EncodeToString(ciphertext)
+		got, t.err = t.session.Decapsulate(t.ctx, t.key.ID.String(), t.key.PrimaryVersion.String(), blob)
 	}
-	public, err := crypto.ParsePublicKey(t.key.Algorithm(), der)
-	if err != nil {
-		return nil, err
+	return t.err == nil && string(got) == base64.StdEncoding.EncodeToString(want)
+}
+
+// fetchPublicKey returns the public key of the key's primary version, unless it sets t.err.
+func (t *keyTrial) fetchPublicKey() (public *crypto.PublicKey) {
+	var fetched kms.PublicKey
+	var der []byte
+	fetched, t.err = t.session.GetPublicKey(t.ctx, t.key.ID.String(), t.key.PrimaryVersion.String())
+	if t.err == nil {
+		der, t.err = fetched.DER()
 	}
-	return peer.SharedSecret(public)
+	if t.err == nil {
+		public, t.err = crypto.ParsePublicKey(t.key.Algorithm(), der)
+	}
+	return public
 }

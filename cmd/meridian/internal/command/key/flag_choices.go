@@ -18,6 +18,7 @@ var (
 		{"sign", crypto.UsageSign},
 		{"mac", crypto.UsageMAC},
 		{"key-agreement", crypto.UsageKeyAgreement},
+		{"encapsulate", crypto.UsageEncapsulate},
 	}
 	originChoices   = []flagChoice{{"kms", "Aliyun_KMS"}, {"external", "EXTERNAL"}}
 	wrappingChoices = []flagChoice{

@@ -68,8 +68,8 @@ func newKeyRotateCommand(v *cli.APICommand) *cobra.Command {
 		Long: `Creates a new version of a key. A symmetric key encrypts with the new version
 from then on, and can still decrypt ciphertexts of older versions. For an
 asymmetric key, the new version becomes the default for "meridian sign" and for
-exporting the public key. An HMAC key cannot be rotated, because a MAC does not
-name its version.
+exporting the public key. HMAC and ML-KEM keys cannot be rotated, because their
+results do not name a version.
 
 The newest version must be at least 7 days old, even if it is the first one.
 The setting limits.version_interval changes that minimum. If a key has leaked,

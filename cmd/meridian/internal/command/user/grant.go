@@ -63,6 +63,14 @@ var actionGroups = []actionGroup{
 		asymmetric: "DeriveSharedSecret GetPublicKey" + versionLookupActions,
 	},
 	{
+		name: "encapsulate", help: "the action Encapsulate", pairUsage: crypto.UsageEncapsulate,
+		asymmetric: "Encapsulate GetPublicKey" + versionLookupActions,
+	},
+	{
+		name: "decapsulate", help: "the action Decapsulate", pairUsage: crypto.UsageEncapsulate,
+		asymmetric: "Decapsulate GetPublicKey" + versionLookupActions,
+	},
+	{
 		name: "datakey-pair", help: "the action GenerateDataKeyPair, also without plaintext",
 		symmetric: "GenerateDataKeyPair GenerateDataKeyPairWithoutPlaintext",
 	},
