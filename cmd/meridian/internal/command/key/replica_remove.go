@@ -10,6 +10,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/crypto"
 )
 
 // removedReplica is the result of `meridian key replica remove`.
@@ -109,6 +110,10 @@ func (r removedReplica) write(w io.Writer, k kms.Key) {
 		r.Removed, r.Key, r.Removed)
 	if k.Origin == cli.OriginExternal {
 		fmt.Fprintf(w, "! %s can still use the key, and an imported key cannot rotate: consider a new key\n", r.Removed)
+		return
+	}
+	if !crypto.AlgorithmOf(k.Spec).CanRotate() {
+		fmt.Fprintf(w, "! %s can still use the key, and a key of spec %s cannot rotate: consider a new key\n", r.Removed, k.Spec)
 		return
 	}
 	fmt.Fprintf(w, "! %s still holds the current version; to stop using it: meridian key rotate %s\n", r.Removed, r.Key)
