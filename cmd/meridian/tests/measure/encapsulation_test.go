@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/loadgen"
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/crypto"
 )
 
 // BenchmarkEncapsulation compares the server's CPU time per Encapsulate and Decapsulate with a lower bound: the time of
@@ -39,7 +40,7 @@ func BenchmarkEncapsulation(b *testing.B) {
 		key := harness.Must[struct {
 			KeyMetadata struct{ KeyId string }
 		}](b, root, protocol.ActionCreateKey, map[string]string{"KeySpec": spec}).KeyMetadata.KeyId
-		u := newUserOfKey(small.regions, spec, key)
+		u := newUserOfKey(small.regions, crypto.AlgorithmOf(spec).String(), key)
 		params := map[string]string{"KeyId": key}
 		params["KeyVersionId"] = harness.Must[struct {
 			KeyVersions struct {
