@@ -52,7 +52,9 @@ func TestEncodingsOfSignaturesAndMACs(t *testing.T) {
 		}
 	}
 	check(signatureFlag, derSignature)
-	for _, size := range slices.Concat(curveLengths, rsaLengths) {
+	rsaLengths := []int{256, 384, 512}
+	mldsaLengths := []int{2420, 3309, 4627}
+	for _, size := range slices.Concat(curveLengths, rsaLengths, mldsaLengths) {
 		check(signatureFlag, bytes.Repeat([]byte{0xfb}, size))
 	}
 	for _, size := range macLengths {
