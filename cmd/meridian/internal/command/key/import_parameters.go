@@ -157,7 +157,9 @@ func opensslCommands(scheme crypto.EncryptionScheme, publicKey string) string {
 	if !scheme.WrapsKey() {
 		return encrypt("material")
 	}
-	return "  openssl rand -out aes-key 32    # a private key in material must be in DER\n" + encrypt("aes-key") +
+	// openssl enc wraps each 4096 bytes separately, which no import can unwrap.
+	return "  openssl rand -out aes-key 32    # a private key in material must be in DER, of at most 4096 bytes\n" +
+		encrypt("aes-key") +
 		`  openssl enc -id-aes256-wrap-pad -iv A65959A6 -K "$(od -An -v -tx1 aes-key | tr -d ' \n')" -in material >>wrapped` +
 		"\n"
 }
