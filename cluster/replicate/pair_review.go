@@ -75,11 +75,13 @@ func (r *review) count(c *storepb.PairChange) {
 }
 
 // ReviewContents predicts what this region would do with a page that has passed DecodeContents. It returns a
-// *RejectedError if the region has no room for the other region's objects.
+// *RejectedError if the region has no room for the other region's objects, or its feature level is too low for a key.
 func (s *Service) ReviewContents(v *store.View, page *storepb.PairContents) (protocol.PairReview, error) {
 	users, errUsers := v.Users("", math.MaxInt)
 	p, errPair := v.Pair()
-	err := cmp.Or(errUsers, errPair, s.checkRoom(v, page, len(users)))
+	region, _ := v.Region()
+	errLevel := CheckLevel(s.cfg.RegionID, region.FeatureLevel, page.Keys...)
+	err := cmp.Or(errUsers, errPair, errLevel, s.checkRoom(v, page, len(users)))
 	r := &review{
 		view: v, self: s.cfg.RegionID, other: page.From, now: s.cfg.Now(),
 		users: map[string]*storepb.User{}, shares: store.SharesByKey(page.Keys),

@@ -82,14 +82,14 @@ func (c *Client) DescribeFeatureLevel(ctx context.Context) (FeatureLevels, error
 	return get[FeatureLevels](ctx, c, protocol.ActionDescribeFeatureLevel, nil)
 }
 
-// CheckFloorLevel returns an error with the upgrade step if the region is below protocol.FloorLevel. Such a region could
-// reject the changes of a region that it is connected to.
-func (c *Client) CheckFloorLevel(ctx context.Context) error {
+// CheckFloorLevel returns the region's feature level, or an error with the upgrade step if that is below
+// protocol.FloorLevel. Such a region could reject the changes of a region that it is connected to.
+func (c *Client) CheckFloorLevel(ctx context.Context) (uint32, error) {
 	levels, err := c.DescribeFeatureLevel(ctx)
 	if err != nil || c.Explain || levels.FeatureLevel >= protocol.FloorLevel {
-		return err
+		return uint32(levels.FeatureLevel), err
 	}
-	return fmt.Errorf("it is at feature level %d, but this command needs level %d. %s",
+	return 0, fmt.Errorf("it is at feature level %d, but this command needs level %d. %s",
 		levels.FeatureLevel, protocol.FloorLevel, FloorAdvice)
 }
 

@@ -20,8 +20,8 @@ import (
 )
 
 // Two paired regions run the last release. They are upgraded node by node, one region after the other, then downgraded,
-// and upgraded again. No read or write may fail. At each step, a key that is disabled in one region must be disabled in
-// the other.
+// and upgraded again. Then one region after the other raises its feature level. No read or write may fail. At each step,
+// a key that is disabled in one region must be disabled in the other.
 //
 // Afterwards, one region declares the other lost (a takeover). It must then reject an EnableKey that was signed before
 // the takeover, because that request could be a replay.
@@ -53,9 +53,15 @@ func TestPairOfAnOlderReleaseUpgradesUnderLoad(t *testing.T) {
 			}
 		}
 	}
+	for _, region := range r.Layout.Regions {
+		o.run(region, "cluster", "upgrade")
+		revoke(first, second)
+		revoke(second, first)
+	}
+	o.wantSignatureVerifies(o.run(first, "key", "create", "--spec", newSpec, "--quiet"), first, second)
 	stopLoad()
 	for _, region := range r.Layout.Regions {
-		if !clitest.Eventually(func() bool { return pairStatus(t, r.Client(region)).PartnerLevel >= store.FloorLevel }) {
+		if !clitest.Eventually(func() bool { return pairStatus(t, r.Client(region)).PartnerLevel == store.FeatureLevel }) {
 			t.Errorf("%s has not learned its partner's feature level", region.ID)
 		}
 	}

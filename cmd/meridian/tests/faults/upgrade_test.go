@@ -23,7 +23,7 @@ import (
 var earlier = flag.String("upgrade.from", "", "the meridian binary of the release that a region is upgraded from")
 
 // No client call fails while a region under load is upgraded node by node from the last release, downgraded, upgraded
-// again, and given new members.
+// again, raised to this build's feature level, and given new members.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel() // The gate runs it beside TestStoppedRegionStartsOnThisBuild, which mostly waits.
 	if *earlier == "" {
@@ -68,7 +68,19 @@ func upgradeThereAndBack(u *upgrade) {
 	u.replaceAll(harness.Binary)
 	u.replaceAll(*earlier)
 	u.replaceAll(harness.Binary)
+	u.raiseLevel()
 	u.changeMembers()
+}
+
+// raiseLevel raises the region to this build's feature level, which ends the time in which it can be downgraded.
+func (u *upgrade) raiseLevel() {
+	u.Helper()
+	if output, err := meridian(u.environment(u.region.nodes[0]), "cluster", "upgrade"); err != nil {
+		u.Fatalf("cluster upgrade: %v: %s", err, output)
+	}
+	u.awaitLevel(store.FeatureLevel)
+	u.checkCiphertexts()
+	u.sameState()
 }
 
 // upgrade is the state of a region's upgrade.
