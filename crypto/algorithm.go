@@ -213,6 +213,13 @@ func KeySpecs() (all []string) {
 	return all
 }
 
+// MissingSpecs returns the key specs that fail with [ErrNotInBuild]. A default build has none.
+func MissingSpecs() []string {
+	return slices.DeleteFunc(KeySpecs(), func(spec string) bool {
+		return !errors.Is(AlgorithmOf(spec).Available(), ErrNotInBuild)
+	})
+}
+
 // AlgorithmOf returns the algorithm of the key spec with this name in the API, or 0 if the spec is unknown.
 func AlgorithmOf(spec string) Algorithm {
 	return findAlgorithm(func(info *algorithmInfo) bool { return info.spec == spec })

@@ -8,6 +8,7 @@ import (
 
 	"meridian/cluster/node"
 	"meridian/cluster/replicate"
+	"meridian/crypto"
 	"meridian/store"
 )
 
@@ -32,6 +33,7 @@ func (s *Server) handleProfileQuery(ctx context.Context, _ []byte) ([]byte, erro
 			"limits.plaintext":    int64(limits.Plaintext),
 		},
 	}
+	profile.MissingSpecs = crypto.MissingSpecs()
 	profile.Waiting, profile.ServesFrom = s.describeStartupWait()
 	// A node that cannot read its state reports that in its status, and still has settings.
 	err := s.cfg.Backend.ReadWith(ctx, node.ReadOptions{Stale: true}, func(v *store.View) (err error) {

@@ -5,11 +5,13 @@ import (
 
 	"meridian/cluster/membership/roster"
 	"meridian/cluster/protocol"
+	"meridian/crypto"
+	"meridian/store"
 	"meridian/store/workload"
 )
 
-// addTotals adds the limits of the region that are nearly reached, by this node's state and settings, and the number of
-// unsafe trusts.
+// addTotals adds the limits of the region that are nearly reached, by this node's state and settings, and the numbers
+// of unsafe trusts and unusable keys.
 func (r statusReporter) addTotals(s *protocol.NodeStatus) error {
 	n := r.node
 	stateBytes, errSize := n.store.Size()
@@ -38,5 +40,9 @@ func (r statusReporter) addTotals(s *protocol.NodeStatus) error {
 		}
 	}
 	s.UnsafeTrusts = access.UnsafeTrusts
-	return cmp.Or(errSize, errAccess, errTrusted)
+	var errKeys error
+	if specs := crypto.MissingSpecs(); len(specs) > 0 { // the store caches the count, so only the first call reads keys
+		_, s.UnusableKeys, errKeys = v.Keys(0, 0, &store.KeyFilter{Specs: specs})
+	}
+	return cmp.Or(errSize, errAccess, errTrusted, errKeys)
 }

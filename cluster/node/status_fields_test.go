@@ -33,7 +33,7 @@ func TestStatusHasEveryReportOfTheServer(t *testing.T) {
 		fields.WantAllSet(t, region.Node(0).Status(),
 			// A node that leads without problems leaves these empty.
 			"Phase", "LeaderError", "LastContact", "Sealed", "SealError", "APIError", "Obstacle", "Strays", "Fault",
-			"AwaitingPromotion", "CannotLead", "Snapshot", "NearLimits", "Expiring", "UnsafeTrusts",
+			"AwaitingPromotion", "CannotLead", "Snapshot", "NearLimits", "Expiring", "UnsafeTrusts", "UnusableKeys",
 			// The node's parts fill in these.
 			"Leading", "Disk", "Certificates", "Backups", "Keyring",
 		)

@@ -81,8 +81,9 @@ type PairStatus struct {
 	// Differences lists the others. Each entry says what to do.
 	Unready     []string `json:"unready,omitempty"`
 	Differences []string `json:"differences,omitempty"`
-	// UnusableKeys counts the paired keys that FIPS-only nodes of either region cannot use. Differences names those
-	// nodes. It does not affect IsReady, for which commands wait.
+	// UnusableKeys counts the paired keys that a region's nodes cannot use, because they are FIPS-only or their build
+	// lacks the spec. It is the higher of the two regions' counts, and Differences names the nodes. It does not affect
+	// IsReady, for which commands wait.
 	UnusableKeys int `json:"unusable_keys,omitempty"`
 	// Corrupt is set while this region cannot repair its state, and PartnerCorrupt while the partner cannot. Neither
 	// affects IsReady, so that a rejoin or a handover can still end.

@@ -110,6 +110,8 @@ type NodeStatus struct {
 	// UnsafeTrusts counts the trusts that admit strangers. It does not name them, because the status needs no
 	// credentials.
 	UnsafeTrusts uint64 `json:"unsafe_trusts,omitempty"`
+	// UnusableKeys counts the region's keys whose spec the node's build lacks.
+	UnusableKeys int `json:"unusable_keys,omitempty"`
 	// Nonces is the usage of the node's replay cache.
 	Nonces    LimitUsage     `json:"nonces,omitzero"`
 	Listeners ListenerStatus `json:"listeners,omitzero"`

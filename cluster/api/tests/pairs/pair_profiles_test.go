@@ -88,7 +88,8 @@ func TestPairIsReadyOnlyIfEitherRegionCanReplaceTheOther(t *testing.T) {
 }
 
 // One node of region b is FIPS-only. The pair's status counts the replicated keys whose algorithms that node cannot
-// use, here SM4 and secp256k1. Keys that exist only in region a do not count, and the pair stays ready.
+// use, here SM4 and secp256k1. Keys that exist only in region a do not count, and the pair stays ready. A node
+// whose build lacks a key spec counts in the same way.
 func TestPairCountsTheKeysThatFIPSOnlyNodesCannotUse(t *testing.T) {
 	a, b := apitest.PairedPeers(t)
 	wantUnusable := func(want int, differences ...string) {
@@ -118,6 +119,8 @@ func TestPairCountsTheKeysThatFIPSOnlyNodesCannotUse(t *testing.T) {
 	a.OK(t, "CreateKey", params{"KeySpec": "Aliyun_SM4"})
 	b.OK(t, "CreateKey", params{"KeySpec": "EC_P256K", "KeyUsage": crypto.UsageSign})
 	wantUnusable(2, b.ID+" is FIPS-only on "+b.ID+"-2, which cannot use 2 of the paired keys")
+	b.SetNodes(apitest.Usual, func(n *replicate.NodeProfile) { n.MissingSpecs = []string{"EC_P256K"} })
+	wantUnusable(1, b.ID+" runs a build that lacks key specs on "+b.ID+"-2, which cannot use 1 of the paired keys")
 	b.SetNodes(apitest.Usual, apitest.Usual)
 	wantUnusable(0)
 }

@@ -25,6 +25,16 @@ func (r *Status) addOldBuilds(members []*member) {
 	}
 }
 
+// addUnusableKeys names each member whose build lacks the spec of some keys. That does not change the region's state.
+func (r *Status) addUnusableKeys(members []*member) {
+	for _, m := range members {
+		if m.Status != nil && m.Status.UnusableKeys > 0 {
+			r.addProblem(runbookSettings, fmt.Sprintf("%s stores but cannot use %s, because its build lacks the key spec. "+
+				"Run a default build there, or move to other key specs", m.ID, count(m.Status.UnusableKeys, "key", "keys")))
+		}
+	}
+}
+
 func (m *member) hasOldBuild() bool {
 	if m.Status == nil {
 		return false

@@ -61,3 +61,14 @@ func TestPartnerBelowTheFloorIsOnlyAWarning(t *testing.T) {
 		}
 	}
 }
+func TestMemberWhoseBuildLacksAKeySpecIsNamed(t *testing.T) {
+	b := serving("b", "follower", 10)
+	b.Status.UnusableKeys = 2
+	view, _ := statusAndText([]protocol.MemberStatus{serving("a", "leader", 10), b, serving("c", "follower", 10)})
+	if want := "b stores but cannot use 2 keys"; !strings.Contains(view.WorstProblem(), want) {
+		t.Errorf("got the warnings %q, want one with %q", view.Problems, want)
+	}
+	if view.State != StateOK {
+		t.Errorf("the state is %s, want ok", view.State)
+	}
+}

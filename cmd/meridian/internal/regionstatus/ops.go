@@ -201,6 +201,7 @@ func statusFromOps(statuses ...*protocol.OpsStatus) Status {
 	view.addKeyringStatus(members, summary.leader, time.Now())
 	view.addIssuerProblems(members)
 	view.addUnsafeTrusts(members)
+	view.addUnusableKeys(members)
 	view.addOverdueKeys(summary.leader)
 	view.addExpiringCertificates(members, time.Now())
 	view.addExpiringKeys(members, time.Now())

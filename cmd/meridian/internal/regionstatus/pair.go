@@ -113,7 +113,7 @@ func (p *Pair) condition() string {
 	case p.Ready && p.PartnerCorrupt:
 		return "ready, but " + p.Partner + " cannot repair its state"
 	case p.Ready && p.UnusableKeys > 0:
-		return "ready, but FIPS-only nodes cannot use some keys"
+		return "ready, but FIPS-only nodes or certified builds cannot use some keys"
 	case p.Ready && p.Misdirected:
 		return "ready, but changes are sent to the wrong region"
 	case p.Ready && p.Unchecked:

@@ -193,8 +193,9 @@ func (p *Pair) warnings() []Problem {
 		warnings = append(warnings, Problem{text, runbookPairIncomplete})
 	}
 	if p.UnusableKeys > 0 {
-		text := fmt.Sprintf("FIPS-only nodes cannot use %s, so their region cannot replace its partner. Restart them "+
-			"with GODEBUG=fips140=on, or move to approved key specs", count(p.UnusableKeys, "paired key", "paired keys"))
+		text := fmt.Sprintf("FIPS-only nodes or certified builds cannot use %s, so their region cannot replace its "+
+			"partner. Restart those nodes with GODEBUG=fips140=on or a default build, or move to other key specs",
+			count(p.UnusableKeys, "paired key", "paired keys"))
 		warnings = append(warnings, Problem{text, runbookSettings})
 	}
 	if len(p.VoidDenies) > 0 {

@@ -19,16 +19,21 @@ func startWithOlderRelease(t *testing.T) (r *harness.Regions, newer, older *devr
 	if *olderBinary == "" {
 		t.Fatal("-upgrade.from must name the binary of the last release")
 	}
+	return startWithOtherBuild(t, *olderBinary)
+}
+
+// startWithOtherBuild starts a region of this build and one of the given binary.
+func startWithOtherBuild(t *testing.T, binary string) (r *harness.Regions, own, other *devregion.Region) {
 	clitest.Isolate(t)
 	r = harness.PrepareRegions(t, 2, 1)
-	newer = r.Layout.Regions[0]
-	older = r.Layout.Regions[1]
-	r.Start(newer.Nodes...)
-	startBuild(r, *olderBinary, older.Nodes...)
+	own = r.Layout.Regions[0]
+	other = r.Layout.Regions[1]
+	r.Start(own.Nodes...)
+	startBuild(r, binary, other.Nodes...)
 	r.WaitReady(r.Layout.Nodes()...)
-	transportKey(t, r.Client(newer))
-	transportKey(t, r.Client(older))
-	return r, newer, older
+	transportKey(t, r.Client(own))
+	transportKey(t, r.Client(other))
+	return r, own, other
 }
 
 // startBuild starts nodes with the given binary.

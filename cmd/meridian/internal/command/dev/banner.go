@@ -38,7 +38,7 @@ func writeBanner(w io.Writer, l *devregion.Layout, keys []demoKey, o devOptions,
 	if o.pair {
 		condition := "either can be lost"
 		if unusableKeys > 0 {
-			condition = "FIPS-only nodes cannot use some keys"
+			condition = "FIPS-only nodes or certified builds cannot use some keys"
 		}
 		fmt.Fprintf(w, "  %-8s %s and %s: %s\n", "pair", l.Regions[0].ID, l.Regions[1].ID, condition)
 	}

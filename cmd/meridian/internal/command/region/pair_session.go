@@ -186,7 +186,7 @@ func (p *pairSession) storeHostUser(ctx context.Context, file target.AccessKeyFi
 func (o pairOutcome) write(w io.Writer, region, partner string) {
 	condition := "and either can be lost"
 	if o.unusableKeys > 0 {
-		condition = "but FIPS-only nodes cannot use some keys"
+		condition = "but FIPS-only nodes or certified builds cannot use some keys"
 	}
 	if o.isCorrupt {
 		condition = "but one of them cannot repair its state: see meridian status"
