@@ -1,8 +1,7 @@
 //go:build measure
 
 // Package measure holds the benchmarks, floods and large runs that use real server processes.
-// In docs/reference, performance.md and vault.md describe the method and give the results that users need. The
-// results at large scale are in benchmarks.md.
+// In docs/reference, performance.md and vault.md describe the method and give the results.
 //
 // The table lists the figures that each benchmark measures. A figure that is worse than its limit is a defect. The goal
 // is the value that tuning aims for. "A ÷ B" is the CPU time of A divided by that of B, unless the row names another

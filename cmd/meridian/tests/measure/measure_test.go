@@ -21,7 +21,7 @@ import (
 //
 //	go test -tags measure -run '^$' -bench Region -benchtime 1x -timeout 30m ./cmd/meridian/tests/measure
 //
-// docs/reference/performance.md and benchmarks.md have the figures.
+// docs/reference/performance.md has the figures.
 const (
 	measureRounds = 7
 	measureTime   = 3 * time.Second
