@@ -24,8 +24,8 @@
 // A region that has only root.key uses format 1, which has no holders. The first added holder or rotation converts it.
 //
 // The region secret is the HKDF-Extract of the first KEK. It unwraps nothing and never changes. Audit checkpoints,
-// context digests, fingerprints of imported material, join tokens and the MACs of backups and revocation lists derive
-// from it, so they outlast rotations. Pagination tokens do not.
+// context digests, fingerprints of imported material, join tokens and the MACs of issuers, backups and revocation lists
+// derive from it, so they outlast rotations. Pagination tokens do not.
 //
 // # Why a rotation is safe
 //
