@@ -47,11 +47,14 @@ func (c *Client) TurnToHome(ctx context.Context, k *Key) error {
 	if !k.Pairing.IsPaired() || !c.TurnTo(k.Pairing.Home) {
 		return nil
 	}
-	inHome, err := c.Describe(ctx, k.ID)
-	if err == nil {
-		*k = inHome
-	}
-	return err
+	// This silence is remembered apart from that of AskPartner, whose short timeout must not stop a change.
+	return c.Silent.Ask("home "+k.Pairing.Home, func() error {
+		inHome, err := c.Describe(ctx, k.ID)
+		if err == nil {
+			*k = inHome
+		}
+		return err
+	})
 }
 
 // RequirePrimary calls TurnToHome and then [Key.CheckPrimary].

@@ -10,7 +10,7 @@ import (
 // SilentRegions remembers the regions that have not responded to a read, so that a command with many keys waits for
 // each region only once. Writes never consult it. It is safe for concurrent use, and a nil value remembers nothing.
 type SilentRegions struct {
-	errs sync.Map // by region id
+	errs sync.Map // by the first argument of Ask
 }
 
 // Ask calls read, or returns the earlier error of a silent region. An error response may concern only one key, so it
