@@ -66,7 +66,7 @@ func (c *Client) CheckRegion(ctx context.Context) (string, error) {
 
 func (n *NamedRegion) errWrongRegion(responder string) error {
 	return clierr.UsageError("%w: the command is meant for %s, but the endpoint from %s belongs to %s. See "+
-		"docs/guides/deployments.md", ErrWrongRegion, n.ID, n.Source, responder)
+		"docs/reference/credentials.md", ErrWrongRegion, n.ID, n.Source, responder)
 }
 
 func (n *NamedRegion) errPartner(partner string) error {
