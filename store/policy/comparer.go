@@ -132,7 +132,7 @@ func (c *Comparer) appendInScope(b StatementSet, key *Policy) StatementSet {
 		return b
 	}
 	for i := range key.Statements {
-		if s := &key.Statements[i]; s.matchesScope(&c.resource) {
+		if s := &key.Statements[i]; s.MatchesScope(&c.resource) {
 			b = append(b, s)
 		}
 	}
@@ -182,7 +182,7 @@ func (c *Comparer) scopeMatches(index int) bool {
 	s := &c.scopes[index]
 	if s.generation != c.generation {
 		s.generation = c.generation
-		s.matches = s.statement.matchesScope(&c.resource)
+		s.matches = s.statement.MatchesScope(&c.resource)
 	}
 	return s.matches
 }
@@ -205,8 +205,8 @@ func (c *Comparer) Statements(h *Subject) (before, after StatementSet) {
 	return collect(h.removed, c.keyBefore), collect(h.added, c.keyAfter)
 }
 
-// matchesScope reports whether the statement matches a request's resource and tags.
-func (s *Statement) matchesScope(r *Request) bool {
+// MatchesScope reports whether the statement matches a request's resource and tags.
+func (s *Statement) MatchesScope(r *Request) bool {
 	for i := range s.Conditions {
 		if c := &s.Conditions[i]; c.source == KeyTag && !c.Holds(r) {
 			return false
@@ -215,7 +215,7 @@ func (s *Statement) matchesScope(r *Request) bool {
 	return s.resources.match(r.Resource)
 }
 
-// scopeText encodes everything that matchesScope reads, so statements with equal texts match the same resources.
+// scopeText encodes everything that MatchesScope reads, so statements with equal texts match the same resources.
 func (s *Statement) scopeText() string {
 	text := fmt.Sprintf("%t %q", s.resources.not, s.resources.entries)
 	for _, c := range s.Conditions {

@@ -93,6 +93,22 @@ func TestDescribeKeyUseListsPoliciesAndWithholdsWhatTheCallerMayNotRead(t *testi
 	u.OK(t, "DescribeKeyUse", question).Lists(t, "Policies", "Policy", "PolicyName", "b-alias", "c-all", "looker")
 }
 
+// A caller who may not list the key's tags must not learn them from the list of policies.
+func TestDescribeKeyUseOmitsPoliciesForOtherTags(t *testing.T) {
+	h := apitest.NewHarness(t, api.Limits{})
+	key := h.NewKey(t)
+	h.OK(t, "TagResource", params{"KeyId": key, "Tags": `[{"TagKey":"team","TagValue":"pay"}]`})
+	for _, team := range []string{"build", "pay"} {
+		h.UserNamed(t, team).May(t, apitest.Allow("kms:Decrypt", "*", apitest.When("StringEquals", "kms:tag/team", team)))
+	}
+	question := params{"KeyId": key, "WithPolicies": "true"}
+	h.OK(t, "DescribeKeyUse", question).Lists(t, "Policies", "Policy", "PolicyName", "pay")
+
+	u := h.UserNamed(t, "looker")
+	u.May(t, apitest.Allow("kms:DescribeKey ram:*", "*"))
+	u.OK(t, "DescribeKeyUse", question).Lists(t, "Policies", "Policy", "PolicyName", "build", "looker", "pay")
+}
+
 // CheckPolicy previews a change of permissions, but lists only a few of the affected keys. It must not leave out a key
 // that the user actually uses. Here the user has access to seven keys, and has used only the last. Each previewed
 // change takes that key away, so the preview must report the user's call to it.
