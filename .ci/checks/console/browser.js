@@ -65,7 +65,7 @@ class Tab {
   // search fills in the search form by its labels, and submits it.
   async search(fields) {
     for (const [label, value] of Object.entries(fields)) {
-      const field = this.page.getByRole('search').getByLabel(label);
+      const field = this.page.getByRole('search').getByLabel(new RegExp(`^${label}`));
       const isChoice = await field.evaluate((element) => element.tagName === 'SELECT');
       await (isChoice ? field.selectOption({ label: value }) : field.fill(value));
     }

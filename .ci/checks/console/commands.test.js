@@ -209,7 +209,12 @@ test('the pages say "home", "paired" and "local"', async () => {
   await tab.goto(key('--local')(HOME));
   await tab.shows('Local: stays in this region');
   await tab.goto(`${user()()}&region=${PARTNER}`);
-  await tab.shows(`Paired, with its home in ${HOME}`, 'survives the loss');
+  await tab.shows(`Paired, with its home in ${HOME}`, `The region is paired with ${HOME}: `);
+  await tab.follow(HOME);
+  await tab.shows('Paired, with its home', `The region is paired with ${PARTNER}: `, 'Audit records');
+  await tab.goto(key('--local', replicate)(HOME));
+  await tab.shows('Other regions have it only as a replica', `${THIRD} replica`);
+  assert.doesNotMatch(await tab.text(), /lost with this region/);
   world.createUser('stays', '--local');
   await tab.goto('user?name=stays');
   await tab.shows('Local: stays in this region', 'lost with this region');

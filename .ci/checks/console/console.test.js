@@ -97,7 +97,7 @@ test('the key list and the search forms are readable at every width', async () =
   world.run('key tag alias/releases environment=production cost-center=payments-europe');
   const { page } = root;
   const original = page.viewportSize();
-  for (const width of [375, 600, 740, 768, 900, 1024, 1201, 1280]) {
+  for (const width of [375, 600, 740, 768, 900, 993, 1024, 1201, 1280]) {
     await page.setViewportSize({ width, height: 800 });
     await root.goto('keys');
     await root.photograph(`keys-${width}`, { fullPage: true });
@@ -108,6 +108,7 @@ test('the key list and the search forms are readable at every width', async () =
       return [...brokenTags, ...cutOff].map((element) => element.outerHTML.slice(0, 120));
     });
     assert.deepEqual(faults, [], `the key list at ${width} pixels`);
+    assert.equal(await page.locator('thead').isVisible(), width > 992, `the table's head at ${width} pixels`);
     await root.goto('audit');
     await root.photograph(`audit-${width}`);
     const clipped = await page.locator('input[placeholder]').evaluateAll((inputs) => {
@@ -127,6 +128,9 @@ test('a key shows its versions, replicas, users and uses', async () => {
   assert.doesNotMatch(await root.text(), /uploads/);
   assert.ok((await root.page.locator('.chart rect').count()) >= 2);
   await root.inspect('key');
+  await root.follow('cn-local-2'); // the region switch
+  await root.shows('alias/payments', 'cn-local-1 primary Enabled 2');
+  assert.equal(new URL(root.page.url()).searchParams.get('region'), 'cn-local-2');
   await root.goto('keys?alias=payments');
   await root.follow(/alias\/payments/);
   assert.equal(await root.page.locator('h1').textContent(), 'alias/payments'); // its first alias is alias/cards
@@ -151,6 +155,18 @@ test('users show their access keys, and policies their findings', async () => {
   await root.shows('Denied Why?');
 });
 
+test('the search for a deleted access key leads to its calls', async () => {
+  world.createUser('former');
+  const id = world.users.former.ALIBABA_CLOUD_ACCESS_KEY_ID;
+  world.run(`ak disable ${id} --yes --reason leaked`);
+  world.run(`ak delete ${id} --yes --reason leaked`);
+  world.run('key list', { user: 'former' }); // In a dev region, it tries the access key, and then signs as root.
+  await root.goto(`audit?user=${id}`);
+  await root.shows('recorded without a user or an access key');
+  await root.follow('Show such calls');
+  await root.shows('127.0.0.1 GetCallerIdentity – InvalidAccessKeyId.NotFound');
+});
+
 test('a denied call links to its explanation', async () => {
   await root.follow('Audit');
   await root.search({ Key: 'payments' });
@@ -160,6 +176,10 @@ test('a denied call links to its explanation', async () => {
   await root.follow('Why?');
   await root.shows(world.deniedRequest, 'statement 1 of policy uploads: it applies to other resources');
   await root.inspect('request');
+  await root.follow('Audit');
+  await root.search({ Request: world.deniedRequest });
+  await root.shows('uploads 127.0.0.1 Encrypt alias/payments Denied');
+  assert.equal(await root.page.locator('tbody tr').count(), 1);
   await root.goto(`audit?key=${world.json('key describe alias/payments').key_id.slice(0, 8)}…`);
   await root.shows('checkout 127.0.0.1 BatchEncrypt alias/payments OK');
   world.run('encrypt alias/payments hello --dry-run');
@@ -167,6 +187,7 @@ test('a denied call links to its explanation', async () => {
   await root.shows('OK dry run');
   await root.search({ Outcome: 'Denied or failed' });
   assert.doesNotMatch(await root.text(), /OK dry run/);
+  await root.shows('(dry runs that passed)');
   await root.goto('audit?since=2h&until=1h');
   await root.shows('No call matches');
 });

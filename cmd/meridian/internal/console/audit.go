@@ -38,7 +38,7 @@ func loadAudit(ctx context.Context, f *frame) auditPage {
 		return page
 	}
 	// The console's own reads and another region's periodic calls would fill the page, unless the search asks for them.
-	showRoutine := f.Param("own") != "" || f.Param("user") != "" || f.Param("action") != "" || f.Param("subject") != ""
+	showRoutine := f.Param("own")+f.Param("user")+f.Param("action")+f.Param("subject")+f.Param("request") != ""
 	omit := func(r *kms.AuditRecord) bool {
 		if f.Param("outcome") == auditsearch.OutcomeRejected { // The API reports a passed dry run as an error.
 			return r.Outcome == protocol.CodeDryRunOperationError && f.Param("own") == ""
@@ -64,6 +64,7 @@ func (page auditPage) query(ctx context.Context, f *frame) (q kms.AuditQuery, _ 
 		Who:          f.Param("user"),
 		ActionName:   strings.Join(actions, ","),
 		Subject:      f.Param("subject"),
+		Request:      f.Param("request"),
 		Outcome:      f.Param("outcome"),
 		OnlyRequests: new(true),
 		BestEffort:   true,

@@ -18,6 +18,8 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
+	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/regionstatus"
 )
 
 // pageTimeout limits the API calls of one page together.
@@ -35,6 +37,11 @@ type frame struct {
 	Query   url.Values
 	Failure *failure // set if the page as a whole cannot be shown
 	shell            // makes the commands for Region
+
+	// PairStatus is set on a page with a paired key or user.
+	PairStatus result[*regionstatus.Pair]
+	// counterparts has the URL of the page's key or user in each region that has it.
+	counterparts map[string]string
 
 	status   int
 	session  *cli.Session // calls Region; nil outside inRegion
@@ -80,6 +87,8 @@ func (c *Console) newFrame(page string, u *url.URL) *frame {
 		Regions: c.regions,
 		Region:  c.regions[0],
 		status:  http.StatusOK,
+
+		counterparts: map[string]string{},
 	}
 	if section, found := sections[page]; found {
 		f.Section = section
@@ -112,6 +121,14 @@ func inRegion[Body any](load func(context.Context, *frame) Body) func(context.Co
 		session.Printer = &cliout.Printer{Out: io.Discard, Err: &f.warnings}
 		f.session = &session
 		return load(ctx, f)
+	}
+}
+
+// loadPairStatus sets PairStatus if the object with this pairing is paired.
+func (f *frame) loadPairStatus(ctx context.Context, pairing *kms.Pairing) {
+	if pairing.IsPaired() {
+		status, err := regionstatus.Describe(ctx, f.session)
+		f.PairStatus = newResult(status.Pair, err)
 	}
 }
 
@@ -165,8 +182,12 @@ func link(page string, base url.Values, params []string) string {
 	return page + "?" + query.Encode()
 }
 
-// InRegion returns the URL of the current section in another region. A list keeps its search, from the first page.
+// InRegion returns the URL of the page's key or user in another region, or else that of the current section there. A
+// list keeps its search, from the first page.
 func (f *frame) InRegion(id string) string {
+	if counterpart, found := f.counterparts[id]; found {
+		return counterpart
+	}
 	return link(f.Section, f.Query, []string{"region", id, "page", "", "before", "", "now", ""})
 }
 

@@ -32,7 +32,7 @@ func loadKeys(ctx context.Context, f *frame) keysPage {
 		return keysPage{}
 	}
 	q := kms.KeyQuery{
-		Text:        withoutARN(f.Param("alias")),
+		Text:        withoutARN(strings.TrimSuffix(f.Param("alias"), "…")), // as the audit page shortens an id
 		Description: f.Param("description"),
 		TagKey:      f.Query.Get("tag"), // A tag may start or end with a space.
 		TagValue:    f.Query.Get("value"),
@@ -49,6 +49,12 @@ func loadKeys(ctx context.Context, f *frame) keysPage {
 	}
 	page.Found = newResult(f.session.SearchKeys(ctx, q))
 	page.Pager = f.newPager(number, keysPerPage, page.Found.Value.Total)
+	for _, k := range page.Found.Value.Keys {
+		if k.Pairing.IsPaired() {
+			f.loadPairStatus(ctx, k.Pairing)
+			break
+		}
+	}
 	return page
 }
 

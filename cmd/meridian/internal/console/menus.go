@@ -55,8 +55,11 @@ func (s shell) HoldersMenu(holders []protocol.KeyHolder, isOnHost bool) menu {
 	return s.menu("key holders", calls...)
 }
 
-// PairMenu has the commands that change a region's part in its pair.
+// PairMenu has the commands that change a region's part in its pair. They all need a leader.
 func (s shell) PairMenu(pair *regionstatus.Pair) menu {
+	if !pair.Compared {
+		return menu{}
+	}
 	var calls []call
 	if h := pair.RunningHandover(); h.CanCancel() {
 		calls = append(calls, newCall("Cancel the handover", "region handover", "FILE").with("--cancel"))
@@ -64,11 +67,11 @@ func (s shell) PairMenu(pair *regionstatus.Pair) menu {
 		handOver := newCall("Hand over to "+pair.Partner+", which FILE describes", "region handover", "FILE")
 		calls = append(calls, handOver.with("--to", pair.Partner))
 	}
-	if !pair.Ready && pair.State != protocol.PairSurvivor {
+	if pair.AdvisesTakeover() {
 		takeOver := newCall("Take over because "+pair.Partner+" is lost", "region takeover")
 		calls = append(calls, takeOver.with("--lost", pair.Partner))
 	}
-	if !pair.Ready && !pair.RejectsUsers() { // such a region is the one that has to be brought back
+	if !pair.IsConnected() && !pair.RejectsUsers() { // such a region is the one that has to be brought back
 		calls = append(calls, newCall("Bring back "+pair.Partner+", which FILE describes", "region rejoin", "FILE"))
 	}
 	return s.menu("the pair", append(calls, newCall("End the pair", "region unpair", pair.Partner))...)

@@ -80,6 +80,7 @@ func TestPagesAreFullAndTheirCallsAreBounded(t *testing.T) {
 		{"keys?alias=N50", 1, []string{"1 found", ">alias/n50,"}},
 		{"keys?alias=n50", 1, []string{"1 found", "A whole alias finds only its key"}},
 		{"keys?alias=" + key[:18], 1, []string{"1 found", "the first key"}},
+		{"keys?alias=" + url.QueryEscape(key[:8]+"…"), 1, []string{"1 found", "the first key"}},
 		{"keys?alias=acs:kms:" + regionID + ":1:key/" + key, 1, []string{"1 found", "the first key"}},
 		{"keys?description=FIRST+k", 1, []string{"1 found", "the first key"}},
 		{"keys?state=Disabled", 1, []string{"No key matches"}},

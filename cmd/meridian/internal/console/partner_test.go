@@ -1,6 +1,7 @@
 package console
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -41,6 +42,33 @@ func TestPartnerStateFollowsThePairStatus(t *testing.T) {
 		c.change(a.Status.Pair)
 		if got := describePartners([]regionOverview{a})[1].Health(); got != c.want {
 			t.Errorf("%s: the partner is shown as %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestPairMenuOffersATakeoverOnlyWhereTheStatusDoes(t *testing.T) {
+	type pair = regionstatus.Pair
+	for name, c := range map[string]struct {
+		change func(*pair)
+		want   bool
+	}{
+		"changes are pending":    {func(p *pair) { p.MissingThere.Pending.Keys = 1 }, false},
+		"still pairing":          {func(p *pair) { p.Converting = true }, false},
+		"a has no leader":        {func(p *pair) { p.Compared = false }, false},
+		"no leader, unreachable": {func(p *pair) { p.Compared, p.Unreachable = false, true }, false},
+		"a took over":            {func(p *pair) { p.State, p.Unreachable = protocol.PairSurvivor, true }, false},
+		"b took over":            {func(p *pair) { p.State = protocol.PairLost }, false},
+		"both are corrupt":       {func(p *pair) { p.Corrupt, p.PartnerCorrupt = true, true }, false},
+		"b is unreachable":       {func(p *pair) { p.Unreachable = true }, true},
+		"b is corrupt":           {func(p *pair) { p.PartnerCorrupt = true }, true},
+		"a was restored":         {func(p *pair) { p.State = protocol.PairRestored }, true},
+	} {
+		p := pairedRegion().Status.Pair
+		p.Ready = false
+		c.change(p)
+		offered := fmt.Sprint(shell{flags: []string{"--region", "a"}, menus: new(int)}.PairMenu(p).Commands)
+		if got := strings.Contains(offered, "region takeover"); got != c.want {
+			t.Errorf("%s: a takeover is offered: %t, want %t: %s", name, got, c.want, offered)
 		}
 	}
 }

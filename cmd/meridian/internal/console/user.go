@@ -27,7 +27,12 @@ func loadUser(ctx context.Context, f *frame) (page userPage) {
 	concurrently(
 		func() { page.Policies = fetchPolicies(ctx, f.session, page.User.Policies) },
 		func() { page.Trusts = newResult(f.session.UserTrusts(ctx, page.User.Name)) },
+		func() { f.loadPairStatus(ctx, page.User.Pairing) },
 	)
+	f.counterparts[f.Region.ID] = f.Changed()
+	if pair := f.PairStatus.Value; pair != nil {
+		f.counterparts[pair.Partner] = f.Changed("region", pair.Partner)
+	}
 	return page
 }
 

@@ -76,6 +76,13 @@ func (p *Pair) RejectsUsers() bool {
 // HasFaults reports whether the pair degrades the region.
 func (p *Pair) HasFaults() bool { return len(p.faults()) > 0 }
 
+// AdvisesTakeover reports whether the region's problems suggest that it take over from its partner. A region without a
+// leader cannot take over, and does not know its partner's state.
+func (p *Pair) AdvisesTakeover() bool {
+	isPartnerFailing := p.Unreachable || p.PartnerCorrupt && !p.Corrupt
+	return p.Compared && (p.State == protocol.PairRestored || p.State == protocol.PairActive && isPartnerFailing)
+}
+
 // haveBothTakenOver reports whether each region has declared the other one lost.
 func (p *Pair) haveBothTakenOver() bool {
 	return p.State == protocol.PairSurvivor && p.PartnerState == protocol.PairSurvivor
@@ -128,10 +135,8 @@ func (p *Pair) condition() string {
 	return "waiting for its response"
 }
 
-// Details returns what each region would lack if the other were lost now, where the homes are, what is local, and which
-// settings differ.
-func (p *Pair) Details() []string {
-	var lines []string
+// Losses returns what each region would lack if the other were lost now.
+func (p *Pair) Losses() (lines []string) {
 	switch {
 	case p.State == protocol.PairSurvivor || p.State == protocol.PairMerging:
 		lines = append(lines, fmt.Sprintf("if %s is lost now, %s may lack every change since the takeover",
@@ -142,7 +147,12 @@ func (p *Pair) Details() []string {
 	case p.Compared && !p.Ready && (len(p.Unready) == 0 || !p.IsConnected() || !p.LacksNothing()):
 		lines = append(lines, p.lossOfPartner(), p.lossOfRegion())
 	}
-	lines = append(lines, p.describeHomes()...)
+	return lines
+}
+
+// Details returns the Losses, where the homes are, what is local, and which settings differ.
+func (p *Pair) Details() []string {
+	lines := append(p.Losses(), p.describeHomes()...)
 	if p.Local.Total() > 0 {
 		lines = append(lines, "local, so only in "+p.region+": "+countsText(p.Local))
 	}

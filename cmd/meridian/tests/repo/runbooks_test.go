@@ -64,8 +64,12 @@ func TestConsoleHasTheRunbooks(t *testing.T) {
 	for _, name := range runbookNames(t) {
 		source := readFile(t, path.Join(runbooksDir, name))
 		fmt.Fprintf(&sections, "\n<section class=\"card runbook\" id=%q>\n", strings.TrimSuffix(name, ".md"))
-		renderer := runbookRenderer{blackfriday.NewHTMLRenderer(blackfriday.HTMLRendererParameters{HeadingLevelOffset: 1})}
+		parameters := blackfriday.HTMLRendererParameters{HeadingLevelOffset: 1}
+		renderer := &runbookRenderer{HTMLRenderer: blackfriday.NewHTMLRenderer(parameters)}
 		sections.Write(blackfriday.Run([]byte(source), blackfriday.WithRenderer(renderer)))
+		for i, page := range renderer.footnotes {
+			fmt.Fprintf(&sections, "<p class=\"muted small\">[%d] %s</p>\n", i+1, html.EscapeString(page))
+		}
 		sections.WriteString("</section>\n")
 	}
 	checkGenerated(t, "cmd/meridian/internal/console/templates/runbooks.html",
@@ -75,10 +79,13 @@ func TestConsoleHasTheRunbooks(t *testing.T) {
 }
 
 // runbookRenderer turns a link to another runbook into a link to an anchor. A link to any other page becomes plain
-// text, followed by that page's path.
-type runbookRenderer struct{ *blackfriday.HTMLRenderer }
+// text, with a footnote.
+type runbookRenderer struct {
+	*blackfriday.HTMLRenderer
+	footnotes []string // the paths of the other pages
+}
 
-func (r runbookRenderer) RenderNode(w io.Writer, node *blackfriday.Node, entering bool) blackfriday.WalkStatus {
+func (r *runbookRenderer) RenderNode(w io.Writer, node *blackfriday.Node, entering bool) blackfriday.WalkStatus {
 	if node.Type != blackfriday.Link {
 		return r.HTMLRenderer.RenderNode(w, node, entering)
 	}
@@ -91,7 +98,10 @@ func (r runbookRenderer) RenderNode(w io.Writer, node *blackfriday.Node, enterin
 	case path.Dir(target) == runbooksDir:
 		fmt.Fprint(w, "</a>")
 	case !entering:
-		fmt.Fprintf(w, ` <span class="muted">(%s)</span>`, html.EscapeString(target))
+		if !slices.Contains(r.footnotes, target) {
+			r.footnotes = append(r.footnotes, target)
+		}
+		fmt.Fprintf(w, `<sup class="muted">[%d]</sup>`, slices.Index(r.footnotes, target)+1)
 	}
 	return blackfriday.GoToNext
 }

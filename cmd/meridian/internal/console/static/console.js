@@ -22,9 +22,12 @@ function isBusy() {
   return document.querySelector(':popover-open') !== null || !getSelection().isCollapsed;
 }
 
-// stateOf returns the overview's text without its numbers, because lags and ages change all the time.
+// stateOf summarizes the overview by its states, rows and commands, and the runbook of each notice. It leaves out numbers
+// and sentences, because lags, ages and the request ids in errors change all the time.
 function stateOf(page) {
-  return page.getElementById('live')?.textContent.replace(/\d+/g, '');
+  const parts = page.querySelectorAll('#live :is(.badge, circle, th, .command code, .notice)');
+  const textOf = (part) => (part.matches('.notice') ? part.querySelector('a') : part)?.textContent.replace(/\d+/g, '');
+  return [...parts].map((part) => `${part.classList} ${textOf(part)}`).join();
 }
 
 let shownState = stateOf(document);
@@ -37,8 +40,8 @@ function identify(element) {
 // The control that had the focus and is missing from the overview, for example while its region is slow.
 let lostFocus = null;
 
-// replaceOverview shows the content of a new copy of the page, and keeps the keyboard focus in its place. It
-// interrupts the user only for a changed state.
+// replaceOverview shows the content of a new copy of the page, and keeps the keyboard focus and an open box. It
+// drops a selection only for a changed state.
 function replaceOverview(page) {
   if (isBusy() && stateOf(page) === shownState) {
     return;
@@ -52,7 +55,9 @@ function replaceOverview(page) {
   }
   const next = page.getElementById('live');
   live.dataset.refreshSeconds = next.dataset.refreshSeconds;
+  const openBoxes = [...live.querySelectorAll(':popover-open')].map(identify);
   live.replaceChildren(...next.childNodes);
+  [...live.querySelectorAll('[popover]')].find((box) => openBoxes.includes(identify(box)))?.showPopover();
   const target = focusable().find((element) => identify(element) === focused);
   target?.focus({ preventScroll: true });
   lostFocus = target ? null : focused;
@@ -123,6 +128,11 @@ const refreshCheckbox = document.getElementById('refresh');
 if (refreshCheckbox) {
   refreshCheckbox.parentElement.hidden = false;
   keepRefreshing(refreshCheckbox);
+  document.addEventListener('visibilitychange', () => {
+    if (refreshCheckbox.checked && !document.hidden) {
+      refreshOverview(refreshCheckbox);
+    }
+  });
 }
 
 localStorage.setItem('home', new URL('..', document.currentScript.src).pathname); // for resume.js
