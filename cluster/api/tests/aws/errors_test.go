@@ -225,7 +225,7 @@ func TestAWSLimitsAndEnumerations(t *testing.T) {
 		{"ReEncrypt", "DestinationEncryptionAlgorithm", "RSAES_OAEP_SHA_1", apitest.AWSUnsupported},
 		{"Decrypt", "DryRunModifiers", []string{"IGNORE_KEY"}, apitest.AWSInvalid},
 		{"Sign", "MessageType", "HASH", apitest.AWSInvalid},
-		{"Sign", "MessageType", "EXTERNAL_MU", apitest.AWSUnsupported},
+		{"Sign", "MessageType", "EXTERNAL_MU", apitest.AWSInvalid}, // only for ML-DSA,
 		{"GenerateMac", "MacAlgorithm", "MD5", apitest.AWSInvalid},
 		{"VerifyMac", "Mac", apitest.B64(strings.Repeat("x", 6144)), "KMSInvalidMacException"},
 		{"VerifyMac", "Mac", apitest.B64(strings.Repeat("x", 6145)), apitest.AWSInvalid},
