@@ -48,7 +48,8 @@ func ForEach[T any](
 	}
 	for i, err := range errs {
 		if err != nil && !errors.Is(err, context.Canceled) && clierr.ExitCode(err) != clierr.ExitInterrupted {
-			fmt.Fprintf(s.Err, "meridian: key %s: %s\n", keys[i].ID, cliout.Printable(err.Error()))
+			// The returned error counts this key, also if stderr fails.
+			_, _ = fmt.Fprintf(s.Err, "meridian: key %s: %s\n", keys[i].ID, cliout.Printable(err.Error()))
 		}
 	}
 	return results, cmp.Or(ctx.Err(), cli.CountFailedKeys(errs))

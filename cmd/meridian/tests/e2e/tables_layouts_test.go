@@ -280,14 +280,14 @@ func (l *layoutTable) check(step string) (moved int) {
 // checkLayoutLimits tries the rows that must not move, or not silently.
 func checkLayoutLimits(t *testing.T, m tableMigration, clients map[string]*client.Client) {
 	tenant := []string{"--context", "tenant=acme"}
-	create := func(t *testing.T, template, columnType string) *layoutTable {
-		return newLayoutTable(t, m, clients, valueLayout{template: template, encoding: columnEncodings[0]}, columnType)
+	create := func(t *testing.T, template string) *layoutTable {
+		return newLayoutTable(t, m, clients, valueLayout{template: template, encoding: columnEncodings[0]}, "text")
 	}
 	extract := func(l *layoutTable) []string {
 		return append([]string{"--extract", l.plan(clierr.ExitFailedRows, tenant...).Extract.Suggestions[0].Extract}, tenant...)
 	}
 	t.Run("a malformed row fails alone", func(t *testing.T) {
-		l := create(t, `{"key": "KEY"}`, "text")
+		l := create(t, `{"key": "KEY"}`)
 		flags := extract(l)
 		l.server.exec(l.uncached(`UPDATE TABLE_NAME SET wrapped = '{"key": hunter2' WHERE id IN (7, 8, 30)`))
 		c := l.command("run", "j", flags...)
@@ -313,7 +313,7 @@ func checkLayoutLimits(t *testing.T, m tableMigration, clients map[string]*clien
 		}
 	})
 	t.Run("a trigger that truncates is noticed", func(t *testing.T) {
-		l := create(t, "KEY:data", "text")
+		l := create(t, "KEY:data")
 		flags := extract(l)
 		cut := "left(NEW.wrapped, length(NEW.wrapped) - 1)"
 		if l.server.kind == "postgres" {
@@ -328,7 +328,7 @@ func checkLayoutLimits(t *testing.T, m tableMigration, clients map[string]*clien
 		}
 	})
 	t.Run("an expression must not cut the padding", func(t *testing.T) {
-		l := create(t, "KEY:data", "text")
+		l := create(t, "KEY:data")
 		cut := "SUBSTRING_INDEX(wrapped, '=', 1)"
 		if l.server.kind == "postgres" {
 			cut = "split_part(wrapped, '=', 1)"
@@ -339,7 +339,7 @@ func checkLayoutLimits(t *testing.T, m tableMigration, clients map[string]*clien
 		}
 	})
 	t.Run("a further ciphertext is named", func(t *testing.T) {
-		l := create(t, "KEY", "text")
+		l := create(t, "KEY")
 		l.server.exec(l.uncached("UPDATE TABLE_NAME SET wrapped = CONCAT('v1:', wrapped, ':', CAST(? AS char(200))) WHERE id = 2"), l.read(1))
 		l.server.exec(l.uncached("UPDATE TABLE_NAME SET wrapped = CONCAT('v1:', wrapped, ':') WHERE id <> 2"))
 		if further := l.plan(clierr.ExitOK, extract(l)...).Extract.Further; further != 1 {
@@ -348,7 +348,7 @@ func checkLayoutLimits(t *testing.T, m tableMigration, clients map[string]*clien
 	})
 	for _, template := range []string{`a:1:{s:1:"k";s:163:"v1:KEY";}`, `{"length": 152, "key": "KEY"}`} {
 		t.Run("no suggestion behind a length", func(t *testing.T) {
-			l := create(t, template, "text")
+			l := create(t, template)
 			length := len(l.read(1)) - len(template) + len("KEY")
 			l.server.exec(l.uncached("UPDATE TABLE_NAME SET wrapped = REPLACE(REPLACE(wrapped, ' 152,', ?), ':163:', ?)"),
 				fmt.Sprintf(" %d,", length), fmt.Sprintf(":%d:", length+len("v1:")))

@@ -101,7 +101,7 @@ func (r *runbookRenderer) RenderNode(w io.Writer, node *blackfriday.Node, enteri
 		if !slices.Contains(r.footnotes, target) {
 			r.footnotes = append(r.footnotes, target)
 		}
-		fmt.Fprintf(w, `<sup class="muted">[%d]</sup>`, slices.Index(r.footnotes, target)+1)
+		_, _ = fmt.Fprintf(w, `<sup class="muted">[%d]</sup>`, slices.Index(r.footnotes, target)+1) // w is a buffer
 	}
 	return blackfriday.GoToNext
 }
