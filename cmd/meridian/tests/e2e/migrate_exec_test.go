@@ -19,20 +19,20 @@ import (
 // programOfTheDocs returns the guide's example of a program for --exec.
 func programOfTheDocs(t *testing.T) []byte {
 	t.Helper()
-	page, err := os.ReadFile("../../../../docs/reference/migrate.md")
+	page, err := os.ReadFile("../../../../docs/guides/migrate-tables.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, rest, opened := strings.Cut(string(page), "```python\n")
 	script, _, closed := strings.Cut(rest, "```\n")
 	if !opened || !closed {
-		t.Fatal("docs/reference/migrate.md has no program")
+		t.Fatal("docs/guides/migrate-tables.md has no program")
 	}
 	return []byte(script)
 }
 
 // "migrate --exec" calls a user's program to read and write rows. This test uses the example program in
-// docs/reference/migrate.md, to migrate a directory of rows between two regions. The subtests run in order, on the
+// docs/guides/migrate-tables.md, to migrate a directory of rows between two regions. The subtests run in order, on the
 // same rows.
 func TestProgramOfTheDocs(t *testing.T) {
 	if testing.Short() {

@@ -17,7 +17,7 @@ import (
 	"meridian/store/storetest/must"
 )
 
-// busyProgram wraps the example program of docs/reference/migrate.md, and simulates an application that writes
+// busyProgram wraps the example program of docs/guides/migrate-tables.md, and simulates an application that writes
 // during a migration. Right after the migration's first read, the script replaces some rows with the files in the
 // directory "early", and deletes row 0. While the migration writes its results (the subcommand "swap"), the script
 // replaces other rows with the files in the directory "late".
@@ -37,7 +37,7 @@ fi
 cat listed
 `
 
-// The example program of docs/reference/migrate.md migrates 50 rows with --exec-swap, while an application rewrites
+// The example program of docs/guides/migrate-tables.md migrates 50 rows with --exec-swap, while an application rewrites
 // most of them and deletes one (see busyProgram). Each row must end up in the destination region with the data key and
 // revision that the application wrote last. Only the deleted row may be reported as failed, and it must stay deleted.
 func TestProgramOfTheDocsLosesNoConcurrentWrite(t *testing.T) {

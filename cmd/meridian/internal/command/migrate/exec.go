@@ -123,7 +123,7 @@ func (f *execFlags) checkWriters() error {
 		return clierr.UsageError(
 			"--exec can overwrite the changes of other writers and restore deleted rows: pass --exec-swap if the " +
 				"program supports it, or stop all other writers and pass --writers-stopped; see " +
-				"docs/reference/migrate.md",
+				"docs/guides/migrate-tables.md",
 		)
 	}
 	return nil
