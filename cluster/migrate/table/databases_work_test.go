@@ -68,6 +68,12 @@ FROM generate_series(1, %d) AS n`, partitions, rows))
 			for i, r := range p.records {
 				changes[i].Change = undo.Change{Key: r.key, After: []byte("new")}
 			}
+			// Before version 14, an UPDATE looks into the index of every partition.
+			var prunesUpdates bool
+			const version = "SELECT current_setting('server_version_num')::int >= 140000"
+			if err := s.db.QueryRowContext(t.Context(), version).Scan(&prunesUpdates); err != nil {
+				t.Fatal(err)
+			}
 			for step, work := range map[string]func(*sql.Tx) error{
 				"lock": func(tx *sql.Tx) error {
 					_, err := db.findRows(t.Context(), tx, keysOfChanges(changes), true)
@@ -75,8 +81,12 @@ FROM generate_series(1, %d) AS n`, partitions, rows))
 				},
 				"update": func(tx *sql.Tx) error { return db.update(t.Context(), tx, changes, false) },
 			} {
-				if got := counted(t, db, scansAndRows, work); got < partRows || got > 3*partRows {
-					t.Errorf("%s: %d scans and rows for %d keys, want one of each for a key", step, got, partRows)
+				most := int64(3 * partRows)
+				if step == "update" && !prunesUpdates {
+					most = (partitions + 2) * partRows
+				}
+				if got := counted(t, db, scansAndRows, work); got < partRows || got > most {
+					t.Errorf("%s: %d scans and rows for %d keys, want at most %d", step, got, partRows, most)
 				}
 			}
 		})
