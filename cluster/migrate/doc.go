@@ -34,5 +34,9 @@
 //	rowdir    a RowStore for a directory of files
 //	table     a RowStore for a database table
 //	program   a RowStore for a user-supplied program
-//	report    the report of a run, and the census of ciphertexts
+//	agefile   the data keys in the headers of age files
+//	external  Vault and AWS KMS as sources
+//	report    the report of a run
+//	census    the count of ciphertexts by key, and the evidence for retiring a key
+//	embedded  the search for ciphertexts inside other formats and encodings
 package migrate

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/census"
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/report"
 	"meridian/cluster/migrate/rowfile"
@@ -173,11 +174,11 @@ func TestSkippedKeys(t *testing.T) {
 	}
 }
 
-// report.Census counts the ciphertexts in several files by region, key and key version. Rows without a recognizable
+// census.Census counts the ciphertexts in several files by region, key and key version. Rows without a recognizable
 // ciphertext are counted as unknown.
 func TestCensus(t *testing.T) {
 	a, b := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
-	var c report.Census
+	var c census.Census
 	for _, text := range []string{
 		a.row(t, "1", "") + "\n" + b.row(t, "2", "") + "\n" + a.row(t, "3", `{"a":"b"}`) + "\nbroken\n",
 		a.row(t, "4", "") + "\n" + `{"ciphertext":"AAAA"}`,
@@ -186,6 +187,7 @@ func TestCensus(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	c.Finish()
 	if c.Rows != 6 || c.Unknown != 2 || len(c.Counts) != 2 {
 		t.Fatalf("the census is %+v; want 6 rows, 2 of them unknown, and 2 key versions", c)
 	}

@@ -17,8 +17,8 @@ import (
 	"unicode/utf16"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/migrate/census"
 	"meridian/cluster/migrate/remote"
-	"meridian/cluster/migrate/report"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/target"
 	"meridian/cmd/meridian/tests/harness"
@@ -227,17 +227,17 @@ func (u user) wantVerified(places string, moved int64) {
 // refuses to retire the key version that they need.
 func (u user) wantCensus(source string, want outcome, reason string) {
 	u.Helper()
-	census := runJSON[report.Census](u, "key census "+source, want.exit(), reason)
-	counted := slices.ContainsFunc(census.Counts, func(n report.Count) bool {
+	got := runJSON[census.Census](u, "key census "+source, want.exit(), reason)
+	counted := slices.ContainsFunc(got.Counts, func(n census.Count) bool {
 		return n.Key == u.from.keys[demoKey] && n.Blobs == want.Moved
 	})
-	if census.Rows != want.Moved+want.Failed || census.Unreadable != want.Failed || counted != (want.Moved > 0) {
-		u.Errorf("census %+v, want %+v", census, want)
+	if got.Rows != want.Moved+want.Failed || got.Unreadable != want.Failed || counted != (want.Moved > 0) {
+		u.Errorf("census %+v, want %+v", got, want)
 	}
 	if !strings.HasPrefix(source, "--dir") {
 		source = "--census " + source
 	}
-	wantError := fmt.Sprintf("is still needed by %d of %d rows", want.Moved, census.Rows)
+	wantError := fmt.Sprintf("is still needed by %d of %d rows", want.Moved, got.Rows)
 	if want.Moved == 0 {
 		wantError = "they might still need"
 	}

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/migrate/report"
+	"meridian/cluster/migrate/census"
 	"meridian/cmd/meridian/tests/harness"
 )
 
@@ -48,13 +48,13 @@ func TestTableCensusSearchesValuesOfAnySize(t *testing.T) {
 			if err != nil {
 				t.Fatalf("column %s: %v\n%s", column, err, out)
 			}
-			var census report.Census
-			s.must(json.Unmarshal(out, &census))
+			var got census.Census
+			s.must(json.Unmarshal(out, &got))
 			unknown := int64(0)
 			if column == "b" { // after other binary data, an envelope is no evidence
 				unknown = int64(len(offsets) - 1)
 			}
-			if len(census.Counts) != 1 || census.Counts[0].Blobs != int64(len(offsets)) || census.Unknown != unknown {
+			if len(got.Counts) != 1 || got.Counts[0].Blobs != int64(len(offsets)) || got.Unknown != unknown {
 				t.Errorf("column %s: got %s, want one ciphertext in each row", column, out)
 			}
 		}

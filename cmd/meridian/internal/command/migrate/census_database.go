@@ -68,7 +68,6 @@ func (f *tableFlags) searchDatabase(
 	stop := showSearchProgress(p, search)
 	err = search.Run(ctx, f.newVisitor(ctx, census))
 	stop()
-	census.Finish()
 	census.Database.Coverage = search.Coverage
 	return tableError(err)
 }
@@ -86,7 +85,9 @@ func (f *tableFlags) newVisitor(ctx context.Context, census *censusView) table.V
 				names = append(names, t.Name+"."+name)
 			}
 		}
-		blobs, err := census.AddValue(ctx, names[column], value, rowName)
+		blobs, err := census.AddValue(ctx, names[column], value, func() table.RowName {
+			return table.RowName{Whole: rowName(), Short: rowName()}
+		})
 		if blobs == 0 {
 			return err
 		}
@@ -159,32 +160,4 @@ func (v *databaseView) write(w io.Writer) {
 	for _, c := range v.Found {
 		fmt.Fprintln(w, " ", cliout.Printable(c.Plan))
 	}
-}
-
-func describeTables(tables []*table.SearchedTable) string {
-	var rows int64
-	for _, t := range tables {
-		rows += t.Rows
-	}
-	return formatRows(rows) + " in " + formatTables(len(tables))
-}
-
-// describeHidden lists the places that cannot be read, and the grants that help. It adds advice if no grant helps with
-// some.
-func describeHidden(hidden []table.HiddenPlace, advice string) string {
-	var places, grants []string
-	for _, h := range hidden {
-		places = append(places, h.Name+" ("+h.Reason+")")
-		if h.Grant != "" {
-			grants = append(grants, h.Grant)
-		}
-	}
-	text := strings.Join(places, ", ")
-	if len(grants) < len(places) && advice != "" {
-		text += ". " + advice
-	}
-	if len(grants) > 0 {
-		text += ". To search them, have the database's owner run: " + strings.Join(slices.Compact(grants), " ")
-	}
-	return text
 }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/migrate/report"
+	"meridian/cluster/migrate/census"
 	"meridian/cluster/migrate/rowdir"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/protocol"
@@ -44,9 +44,9 @@ type retirement struct {
 	// Regions has the result of the deletion in each region of a key with replicas.
 	Regions []kms.RegionResult `json:"regions,omitempty"`
 	// Needed has the versions of the key under which the census has found ciphertexts, for each place.
-	Needed []report.Count `json:"needed,omitempty"`
+	Needed []census.Count `json:"needed,omitempty"`
 	// Unknown lists the unknown rows of each place that has any.
-	Unknown []report.UnknownRows `json:"unknown,omitempty"`
+	Unknown []census.UnknownRows `json:"unknown,omitempty"`
 	// Statement says what was searched, and how to repeat that.
 	Statement *evidence `json:"statement,omitempty"`
 	rowdir.Omissions

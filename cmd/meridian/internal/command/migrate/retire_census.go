@@ -89,6 +89,7 @@ func (f *retireFlags) count(
 	}
 	r.At = r.Statement.Began
 	err := f.countPlaces(c, p, func(at place, census *censusView) {
+		census.Finish()
 		r.addPlace(at, census)
 		for _, each := range append(others, r) {
 			each.add(census)
@@ -207,7 +208,7 @@ func (r *retirement) describePlaces() string {
 			continue
 		}
 		version := r.versionName(n.Version)
-		names := strings.Join(n.Rows.Names[:min(maxNames, len(n.Rows.Names))], ", ")
+		names := strings.Join(n.Rows.Shown[:min(maxNames, len(n.Rows.Shown))], ", ")
 		parts = append(parts, fmt.Sprintf("%s under version %s, first in %s", formatNumber(n.Blobs), version, names))
 		undoFiles = append(undoFiles, n.UndoFiles...)
 	}

@@ -165,3 +165,31 @@ func (p place) describe() []string {
 	}
 	return []string{fmt.Sprintf("%s: %s, %s", p, formatRows(p.Rows), counts)}
 }
+
+func describeTables(tables []*table.SearchedTable) string {
+	var rows int64
+	for _, t := range tables {
+		rows += t.Rows
+	}
+	return formatRows(rows) + " in " + formatTables(len(tables))
+}
+
+// describeHidden lists the places that cannot be read, and the grants that help. It adds advice if no grant helps with
+// some.
+func describeHidden(hidden []table.HiddenPlace, advice string) string {
+	var places, grants []string
+	for _, h := range hidden {
+		places = append(places, h.Name+" ("+h.Reason+")")
+		if h.Grant != "" {
+			grants = append(grants, h.Grant)
+		}
+	}
+	text := strings.Join(places, ", ")
+	if len(grants) < len(places) && advice != "" {
+		text += ". " + advice
+	}
+	if len(grants) > 0 {
+		text += ". To search them, have the database's owner run: " + strings.Join(slices.Compact(grants), " ")
+	}
+	return text
+}

@@ -1,4 +1,4 @@
-package report
+package census
 
 import (
 	"bytes"
@@ -10,12 +10,13 @@ import (
 	"testing/fstest"
 
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/table"
 	"meridian/crypto/blobtext"
 )
 
 func TestAddValueCountsMatchesAndArchives(t *testing.T) {
 	tink := readEnvelope(t, "tink-envelope.bin")
-	name := func() string { return "7" }
+	name := func() table.RowName { return table.RowName{Whole: "7", Short: "7"} }
 	var c Census
 	add := func(column string, value []byte, want int64) {
 		if got, err := c.AddValue(t.Context(), column, value, name); got != want || err != nil {

@@ -1,4 +1,4 @@
-package report
+package census
 
 import (
 	"bufio"
@@ -14,6 +14,7 @@ import (
 
 	"meridian/cluster/migrate/embedded"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/table"
 	"meridian/cluster/migrate/undo"
 	"meridian/crypto"
 )
@@ -65,9 +66,9 @@ type Census struct {
 	// Prefix precedes the names of the rows that Add counts next.
 	Prefix string `json:"-"`
 
-	row     *rowfile.Row  // the row that is being counted
-	column  string        // the column of the value that AddValue is counting
-	rowName func() string // names the row of that value; nil in Add
+	row     *rowfile.Row         // the row that is being counted
+	column  string               // the column of the value that AddValue is counting
+	rowName func() table.RowName // names the row of that value; nil in Add
 	blobs   int64
 	counts  map[keyVersion]*Count
 	stream  bufio.Reader
@@ -83,8 +84,8 @@ type keyVersion struct {
 	version crypto.VersionID
 }
 
-// Add counts the rows of a file, except those marked Skip, and updates Counts. If every row lacks the ciphertext field,
-// they all count as unreadable. After an error the census is incomplete.
+// Add counts the rows of a file, except those marked Skip. If every row lacks the ciphertext field, they all count as
+// unreadable. After an error the census is incomplete.
 func (c *Census) Add(ctx context.Context, rows rowfile.Format) error {
 	c.begin("", nil)
 	if format, ok := rows.(rowfile.HeaderFormat); ok { // sorting a file can put rows above its header
@@ -122,12 +123,11 @@ func (c *Census) Add(ctx context.Context, rows rowfile.Format) error {
 		c.Unreadable += absent
 		c.FirstError = cmp.Or(c.FirstError, "every row of a file: "+reason+"; name the field with --col-ciphertext")
 	}
-	c.Finish()
 	return nil
 }
 
 // begin prepares the census for the rows of a file, or for one value of a column.
-func (c *Census) begin(column string, rowName func() string) {
+func (c *Census) begin(column string, rowName func() table.RowName) {
 	c.column = column
 	c.rowName = rowName
 	if c.counts == nil {
@@ -300,7 +300,7 @@ func (c *Census) countBlob(h crypto.Header) {
 	}
 	n.lastRow = c.Rows
 	if n.Rows.Omitted == 0 {
-		n.Rows.add(c.name(), c.limit(maxNamedRows))
+		n.Rows.addRow(c.fullName(), c.limit(maxNamedRows))
 	} else { // the list is full, and a name would cost an allocation for each row
 		n.Rows.Count++
 		n.Rows.Omitted++
@@ -310,7 +310,7 @@ func (c *Census) countBlob(h crypto.Header) {
 	}
 }
 
-// Finish fills Counts and Regions. Call it after the last [Census.AddValue].
+// Finish fills Counts and Regions. It sorts all counts, so call it once, after the last row or value.
 func (c *Census) Finish() {
 	c.Counts = make([]Count, 0, len(c.counts))
 	totals := map[string]int64{}

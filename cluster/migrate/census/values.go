@@ -1,4 +1,4 @@
-package report
+package census
 
 import (
 	"bytes"
@@ -7,6 +7,7 @@ import (
 
 	"meridian/cluster/migrate/embedded"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/table"
 )
 
 // AddValue counts the blobs in a value of a column that mostly holds other data, and returns their number. Unlike with
@@ -14,7 +15,9 @@ import (
 //
 // The value must be valid only during the call. AddValue calls rowName only if a listing needs the name. It allocates
 // nothing for an uncompressed value without a match, so the caller should reuse one function for all rows.
-func (c *Census) AddValue(ctx context.Context, column string, value []byte, rowName func() string) (blobs int64, err error) {
+func (c *Census) AddValue(
+	ctx context.Context, column string, value []byte, rowName func() table.RowName,
+) (blobs int64, err error) {
 	if len(value) < embedded.MinHeaderBytes {
 		return 0, nil
 	}
@@ -50,10 +53,11 @@ func (c *Census) AddValue(ctx context.Context, column string, value []byte, rowN
 
 // countArchiveValue counts a value that may hide blobs. The cause, if any, says why its search ended early.
 func (c *Census) countArchiveValue(cause error) {
-	name := c.name()
-	c.countUnknown(&rowfile.Row{ID: name})
+	name := c.fullName()
+	c.countUnknown(&rowfile.Row{ID: name.Whole})
 	if cause != nil {
-		name = fmt.Sprintf("%s (%v)", name, cause)
+		name.Whole = fmt.Sprintf("%s (%v)", name.Whole, cause)
+		name.Short = fmt.Sprintf("%s (%v)", name.Short, cause)
 	}
-	c.Kinds.Archives.add(name, c.limit(maxNamedArchives))
+	c.Kinds.Archives.addRow(name, c.limit(maxNamedArchives))
 }

@@ -1,9 +1,11 @@
-package report
+package census
 
 import (
 	"fmt"
 	"math"
 	"regexp"
+
+	"meridian/cluster/migrate/table"
 )
 
 // Limits of the names in a Listing. Each archive can be a backup, so far more of those are named.
@@ -17,15 +19,23 @@ type Listing struct {
 	Count   int64    `json:"count"`
 	Names   []string `json:"names"`
 	Omitted int64    `json:"omitted,omitempty"` // the rows that Names does not cover
+	// Shown has the same names for text output, in which a search of a whole database shortens the keys of rows.
+	Shown []string `json:"-"`
 }
 
-// add counts a row. Consecutive rows with the same name share one entry.
+// add counts a file, or a row whose name is never shortened.
 func (l *Listing) add(name string, limit int) {
+	l.addRow(table.RowName{Whole: name, Short: name}, limit)
+}
+
+// addRow counts a row. Consecutive rows with the same name share one entry.
+func (l *Listing) addRow(name table.RowName, limit int) {
 	l.Count++
 	switch last := len(l.Names) - 1; {
-	case last >= 0 && l.Names[last] == name:
+	case last >= 0 && l.Names[last] == name.Whole:
 	case len(l.Names) < limit:
-		l.Names = append(l.Names, name)
+		l.Names = append(l.Names, name.Whole)
+		l.Shown = append(l.Shown, name.Short)
 	default:
 		l.Omitted++
 	}
@@ -41,10 +51,23 @@ type UnknownRows struct {
 	Text       Listing `json:"searched_text,omitzero"` // text without a match
 }
 
-// name returns the name of the row that is being counted.
+// fullName returns both forms of the name of the row that is being counted.
+func (c *Census) fullName() table.RowName {
+	if c.rowName == nil {
+		name := c.name()
+		return table.RowName{Whole: name, Short: name}
+	}
+	row := c.rowName()
+	if c.ListsAll {
+		row.Short = row.Whole
+	}
+	return table.RowName{Whole: c.column + ": " + row.Whole, Short: c.column + ": " + row.Short}
+}
+
+// name returns the name of the row that is being counted, as text output shows it.
 func (c *Census) name() string {
 	if c.rowName != nil {
-		return c.column + ": " + c.rowName()
+		return c.fullName().Short
 	}
 	if c.row.ID == "" {
 		return fmt.Sprint(c.Prefix, "row ", c.row.Number)

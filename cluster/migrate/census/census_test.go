@@ -1,4 +1,4 @@
-package report
+package census
 
 import (
 	"bytes"
@@ -88,6 +88,7 @@ func TestCensusSearchesEachValue(t *testing.T) {
 		if err == nil {
 			err = census.Add(t.Context(), rows)
 		}
+		census.Finish()
 		got := totals{census.Rows, 0, census.Envelopes, census.Unknown, census.Unreadable}
 		for _, n := range census.Counts {
 			got.blobs += n.Blobs

@@ -1,4 +1,4 @@
-package report
+package census
 
 import (
 	"bytes"
@@ -41,6 +41,7 @@ func censusOf(t *testing.T, files fstest.MapFS, listsAll bool) *Census {
 	if err := c.Add(t.Context(), rows.Rows(t.Context())); err != nil {
 		t.Fatal(err)
 	}
+	c.Finish()
 	return c
 }
 
