@@ -32,6 +32,9 @@ type Coverage struct {
 	Tables   []*SearchedTable `json:"tables"`
 	Excluded []string         `json:"excluded,omitempty"` // the tables and columns that a pattern has left out
 	Hidden   []HiddenPlace    `json:"unreadable,omitempty"`
+	// Changed names the tables that were dropped, emptied or rewritten before they were read, even in a repeated search.
+	// Rows that left them meanwhile may have been missed.
+	Changed []string `json:"changed,omitempty"`
 }
 
 // SearchedTable is a table, with those of its columns that are read.
@@ -52,6 +55,8 @@ type HiddenPlace struct {
 	Name   string `json:"name"`
 	Reason string `json:"reason"`
 	Grant  string `json:"grant,omitempty"` // the SQL that makes it readable, if there is any
+	// Exclude is the pattern that leaves out just this table or column. It is empty if a part of the place can be read.
+	Exclude string `json:"-"`
 }
 
 const (
@@ -87,8 +92,8 @@ type catalogColumn struct {
 }
 
 // OpenSearch connects and lists the places to read. It leaves out the tables and columns that match a pattern of
-// exclude, and returns [ErrPattern] if a pattern matches none. If named is not nil, it also leaves out the ciphertext
-// column of that table, which the caller reads itself.
+// exclude, and returns [ErrPattern] if a pattern matches none. If named is not nil and has no condition, it also
+// leaves out the ciphertext column of that table, which the caller reads itself.
 func OpenSearch(ctx context.Context, source *Source, exclude []string, named *Table) (*Search, error) {
 	db, err := newSQLDatabase(source.withoutReadTimeout(), Spec{})
 	if err != nil {
@@ -124,7 +129,8 @@ func (s *Search) addTable(t catalogTable, excluded map[string]bool, named *Table
 		s.Excluded = append(s.Excluded, name)
 		return
 	}
-	isNamed := named != nil && (t.quoted == named.layout.name || slices.Contains(named.layout.children, t.alias))
+	isNamed := named != nil && named.spec.Where == "" &&
+		(t.quoted == named.layout.name || slices.Contains(named.layout.children, t.alias))
 	searched := &SearchedTable{Name: name, IsView: t.isView, quoted: t.quoted}
 	var values, denied []string
 	for _, c := range t.columns {
@@ -144,6 +150,9 @@ func (s *Search) addTable(t catalogTable, excluded map[string]bool, named *Table
 		if t.columns == nil {
 			hidden.Grant = t.grant
 		}
+		if t.from == "" && t.name != "*" {
+			hidden.Exclude = literalPattern(name)
+		}
 		s.Hidden = append(s.Hidden, hidden)
 	}
 	if t.from == "" {
@@ -153,7 +162,7 @@ func (s *Search) addTable(t catalogTable, excluded map[string]bool, named *Table
 		denied = []string{name}
 	}
 	for _, place := range denied {
-		s.Hidden = append(s.Hidden, HiddenPlace{Name: place, Reason: reasonDenied, Grant: t.grant})
+		s.Hidden = append(s.Hidden, HiddenPlace{Name: place, Reason: reasonDenied, Grant: t.grant, Exclude: literalPattern(place)})
 	}
 	if len(values) == 0 {
 		return

@@ -48,3 +48,8 @@ func addMatches(matched map[string]bool, pattern string, tables []catalogTable, 
 	}
 	return found
 }
+
+// literalPattern returns the pattern that matches only the given name.
+func literalPattern(name string) string {
+	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(name)
+}
