@@ -73,7 +73,7 @@ type Census struct {
 	counts  map[keyVersion]*Count
 	stream  bufio.Reader
 	values  *embedded.Scanner
-	// lines searches the lines without a value. It is never reset, because a malformed row can span several lines.
+	// lines searches the lines without a value. It ends only with a file, because a malformed row can span several lines.
 	lines *embedded.Scanner
 }
 
@@ -92,6 +92,7 @@ func (c *Census) Add(ctx context.Context, rows rowfile.Format) error {
 		c.row = &rowfile.Row{ID: "above the header"}
 		c.lines.Scan(format.Header())
 	}
+	defer c.lines.End()
 	wholeRows := embedded.NewScanner(c.countOncePerRow)
 	before := c.Rows
 	absent := int64(0)
@@ -106,13 +107,16 @@ func (c *Census) Add(ctx context.Context, rows rowfile.Format) error {
 		} else if err != nil {
 			return err
 		}
+		unknown := c.Unknown
 		if err := c.countRow(ctx, row); err != nil {
 			return err
 		}
 		if c.SearchesWholeRows {
 			c.row = row
-			wholeRows.Reset()
-			wholeRows.Scan(row.Text())
+			wholeRows.ScanValue(row.Text())
+			if err := wholeRows.Err(); err != nil && c.Unknown == unknown {
+				c.countPacked(row, err)
+			}
 		}
 		if row.Absent {
 			absent++
@@ -152,7 +156,7 @@ func (c *Census) countRow(ctx context.Context, row *rowfile.Row) error {
 		return nil
 	}
 	before := c.blobs
-	err = c.search(ctx, row, startsWithBlob)
+	err = cmp.Or(c.search(ctx, row, startsWithBlob), c.values.Err())
 	found := c.blobs - before
 	switch rowErr, isRowErr := err.(*rowfile.RowError); {
 	case isRowErr:
@@ -161,8 +165,7 @@ func (c *Census) countRow(ctx context.Context, row *rowfile.Row) error {
 	case err != nil && !isPacked(err):
 		return err
 	case err != nil:
-		c.countUnreadable(row, rowfile.RowErrorf(rowfile.CodeNoBlob, "%v", err))
-		c.Kinds.Archives.add(fmt.Sprintf("%s (%v)", c.name(), err), c.limit(maxNamedArchives))
+		c.countPacked(row, err)
 	case startsWithBlob && found == 0: // only the search requires that the ids are UUIDs
 		c.countBlob(blob.Header)
 	case startsWithBlob && found == 1:
@@ -188,13 +191,13 @@ func (c *Census) search(ctx context.Context, row *rowfile.Row, startsWithBlob bo
 	case source != nil:
 		err := searchValue(ctx, source, c.searchStream)
 		if isPacked(err) && row.Line == 0 { // the rest may be stored without compression; a line cannot be read twice
-			return cmp.Or(searchValue(ctx, source, c.values.Search), err)
+			return cmp.Or(searchValue(ctx, source, c.searchRaw), err)
 		}
 		return err
 	case isDecoded: // it was decoded at the right alignment, which saves the others
-		c.values.Scan(row.Blob)
+		c.values.ScanValue(row.Blob)
 	default:
-		c.values.Scan(row.Value())
+		c.values.ScanValue(row.Value())
 	}
 	return nil
 }
@@ -225,10 +228,28 @@ func (c *Census) searchStream(ctx context.Context, value io.Reader) error {
 	return c.values.Search(ctx, &c.stream)
 }
 
+// magicSkipBytes is the part of a compressed value's magic number that its second search skips. Otherwise the scanner
+// would decompress the value again.
+const magicSkipBytes = 1
+
+// searchRaw searches a compressed value as it is.
+func (c *Census) searchRaw(ctx context.Context, value io.Reader) error {
+	if _, err := io.CopyN(io.Discard, value, magicSkipBytes); err != nil {
+		return err
+	}
+	return c.values.Search(ctx, value)
+}
+
 // isPacked reports whether an error means that a compressed value could not be searched to its end.
 func isPacked(err error) bool {
 	return errors.Is(err, rowfile.ErrInputCorrupt) || errors.Is(err, rowfile.ErrExpansion) ||
 		errors.Is(err, rowfile.ErrNoText)
+}
+
+// countPacked counts a row whose compressed data could not be searched to its end.
+func (c *Census) countPacked(row *rowfile.Row, err error) {
+	c.countUnreadable(row, rowfile.RowErrorf(rowfile.CodeNoBlob, "%v", err))
+	c.Kinds.Archives.add(fmt.Sprintf("%s (%v)", c.name(), err), c.limit(maxNamedArchives))
 }
 
 // countWithoutBlob counts a row whose value may hide a blob. If the row has no value, the blobs elsewhere in its line

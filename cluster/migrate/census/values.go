@@ -2,7 +2,9 @@ package census
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"meridian/cluster/migrate/embedded"
@@ -11,7 +13,8 @@ import (
 )
 
 // AddValue counts the blobs in a value of a column that mostly holds other data, and returns their number. Unlike with
-// [Census.Add], a value without a match is no row and is not unknown, unless it is an archive or a dump.
+// [Census.Add], a value without a match is no row and is not unknown, unless it is an archive or a dump, or has
+// compressed data that cannot be searched to its end.
 //
 // The value must be valid only during the call. AddValue calls rowName only if a listing needs the name. It allocates
 // nothing for an uncompressed value without a match, so the caller should reuse one function for all rows.
@@ -25,26 +28,28 @@ func (c *Census) AddValue(
 	c.Rows++
 	before := c.blobs
 	isArchive := embedded.IsContainer(value)
-	isCompressed := rowfile.IsCompressed(value)
-	if isCompressed {
-		err = c.values.Search(ctx, rowfile.DecompressBounded(bytes.NewReader(value)))
-	}
-	switch {
-	case isCompressed && err == nil:
-		isArchive = c.values.WasContainer()
-		if c.blobs == before { // a header or a skippable frame is not part of the content
-			c.values.Reset()
-			c.values.Scan(value)
+	var cause error
+	if rowfile.IsCompressed(value) {
+		cause = cmp.Or(c.values.Search(ctx, rowfile.DecompressBounded(bytes.NewReader(value))), c.values.Err())
+		switch {
+		case cause == nil:
+			isArchive = c.values.WasContainer()
+		case !isPacked(cause):
+			return 0, cause
+		case errors.Is(cause, rowfile.ErrExpansion), c.values.Err() != nil:
+			isArchive = true
 		}
-	case err == nil, isPacked(err): // the rest may be stored without compression, or the first bytes matched by chance
-		c.values.Reset()
-		c.values.Scan(value)
-	default:
-		return 0, err
+		// The rest may be stored without compression, or the first bytes matched by chance. Nor is a header or a skippable
+		// frame part of the content.
+		if cause != nil || c.blobs == before {
+			c.values.ScanValue(value[magicSkipBytes:])
+		}
+	} else {
+		c.values.ScanValue(value)
 	}
 	switch {
-	case isArchive:
-		c.countArchiveValue(err)
+	case isArchive, c.values.Err() != nil:
+		c.countArchiveValue(cmp.Or(cause, c.values.Err()))
 	case c.blobs == before:
 		c.Rows--
 	}

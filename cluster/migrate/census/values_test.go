@@ -9,6 +9,7 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"meridian/cluster/migrate/migratetest"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/migrate/table"
 	"meridian/crypto/blobtext"
@@ -77,6 +78,40 @@ func TestBinaryValueIsEvidenceOnlyInAKnownFormat(t *testing.T) {
 		for _, got := range []*Census{&table, censusOf(t, fstest.MapFS{"f": {Data: c.value}}, false)} {
 			if got.blobs == 0 || got.Unknown != c.unknown || got.Kinds.Archives.Count != c.unknown || got.Unreadable != 0 {
 				t.Errorf("%s: got %d blobs and %+v, want matches and %d archives", name, got.blobs, got.Kinds, c.unknown)
+			}
+		}
+	}
+}
+
+func TestEachEncodingCountsOnceInAValueAndInAFile(t *testing.T) {
+	tink := readEnvelope(t, "tink-envelope.bin")
+	for _, e := range migratetest.Encodings {
+		value := e.Encode(tink)
+		var c Census
+		got, err := c.AddValue(t.Context(), "c", value, func() table.RowName { return table.RowName{} })
+		if got != 1 || c.Unknown != 0 || err != nil {
+			t.Errorf("%s: a value has %d blobs, %d unknown and error %v, want 1 blob", e.Name, got, c.Unknown, err)
+		}
+		if file := censusOf(t, fstest.MapFS{"f": {Data: value}}, false); file.blobs != 1 {
+			t.Errorf("%s: a file has %d blobs, want 1", e.Name, file.blobs)
+		}
+	}
+}
+
+// The data is within a larger value, so the scanner decompresses it, and the census must ask for the outcome.
+func TestCompressedDataThatIsNotSearchedToItsEndIsUnknown(t *testing.T) {
+	content := slices.Concat(readEnvelope(t, "tink-envelope.bin"), bytes.Repeat([]byte{0xff}, 2*rowfile.ExpansionAllowance))
+	corrupt := gzipped(content[:9999])
+	corrupt[len(corrupt)-5] ^= 1 // in the checksum
+	for name, packed := range map[string][]byte{"too large": gzipped(content), "corrupt": corrupt} {
+		value := base64.StdEncoding.AppendEncode(nil, packed)
+		var column Census
+		if _, err := column.AddValue(t.Context(), "c", value, func() table.RowName { return table.RowName{} }); err != nil {
+			t.Fatal(err)
+		}
+		for _, got := range []*Census{&column, censusOf(t, fstest.MapFS{"f": {Data: value}}, false)} {
+			if got.blobs != 1 || got.Unknown != 1 || got.Kinds.Archives.Count != 1 {
+				t.Errorf("%s: got %d blobs and %+v, want 1 blob and 1 archive", name, got.blobs, got.Kinds)
 			}
 		}
 	}

@@ -36,10 +36,12 @@ func BenchmarkValues(b *testing.B) {
 	const total = 1 << 20
 	g := newGenerator(6)
 	inputs := map[string][]byte{
-		"prose":  g.prose(total),
-		"JSON":   g.documents(total),
-		"binary": g.bytes(total),
-		"Base64": []byte(standard(g.bytes(total))),
+		"prose":   g.prose(total),
+		"JSON":    g.documents(total),
+		"binary":  g.bytes(total),
+		"numbers": encoder(b, "Buffer in JSON")(g.bytes(total)),
+		"escapes": encoder(b, "bytes of Python")(g.bytes(total)),
+		"Base64":  []byte(standard(g.bytes(total))),
 	}
 	for name, data := range inputs {
 		for _, size := range []int{128, 2048, total} {
@@ -49,8 +51,7 @@ func BenchmarkValues(b *testing.B) {
 				b.SetBytes(total)
 				for b.Loop() {
 					for _, value := range values {
-						s.Reset()
-						s.Scan(value)
+						s.ScanValue(value)
 					}
 				}
 			})

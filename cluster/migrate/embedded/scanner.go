@@ -1,12 +1,17 @@
 // Package embedded finds Meridian ciphertexts inside other formats, such as SOPS files, Tink envelopes and messages of
 // the AWS Encryption SDK. The search parses none of these formats.
 //
-// A [Scanner] searches a stream for ciphertext headers. It also decodes all text in the stream as Base64 and as
-// hexadecimal, and searches the results in the same way. It cannot know where an encoded value begins, so it decodes at
-// every alignment. A wrong alignment gives binary noise, which has no text to decode further.
+// A [Scanner] passes its input through layers. Each layer has one decoder for each encoding, and a decoder writes its
+// result to a further layer:
 //
-// Each byte passes through a bounded number of decoders, so the search takes linear time and constant memory. It does
-// not look into compressed or encrypted data.
+//   - compressed.go takes out zlib, gzip and zstd, and leaves the rest to the others;
+//   - headers.go reports the ciphertexts, also if they are written with escapes.go or latin1.go;
+//   - digits.go decodes all text as Base64 and as hexadecimal. It cannot know where an encoded value begins, so it
+//     decodes at every alignment. A wrong alignment gives binary noise, which has no text to decode further;
+//   - numbers.go decodes lists of numbers.
+//
+// Each byte passes through a bounded number of decoders, and expansion is limited, so the search takes linear time and
+// bounded memory.
 package embedded
 
 import (
@@ -24,6 +29,8 @@ const (
 	// maxEncodings is the number of nested encodings that a Scanner removes. An armored age file has two, and the row
 	// or column that stores it may add a third.
 	maxEncodings = 3
+	// maxCompressions is the number of nested compressions that a Scanner removes besides.
+	maxCompressions = 2
 	// chunkBytes bounds the buffers of each layer.
 	chunkBytes = 16 << 10
 	// largeBytes is the size from which Search skips the payload of an age file.
@@ -33,6 +40,7 @@ const (
 // Scanner reports each ciphertext in its input.
 type Scanner struct {
 	top      layer
+	value    valueState
 	start    bytes.Buffer // the first largeBytes of a value in Search
 	part     bytes.Buffer // each further part
 	isBinary bool
@@ -40,12 +48,15 @@ type Scanner struct {
 
 // NewScanner returns a Scanner that calls found with the header of each ciphertext.
 func NewScanner(found func(crypto.Header)) *Scanner {
-	return &Scanner{top: layer{found: found}}
+	s := &Scanner{value: valueState{found: found}}
+	s.top.value = &s.value
+	return s
 }
 
-// Scan searches the next part of the input.
+// Scan searches the next part of a value. Call [Scanner.End] after the last part.
 func (s *Scanner) Scan(data []byte) {
 	for chunk := range slices.Chunk(data, chunkBytes) {
+		s.value.read += int64(len(chunk))
 		s.top.write(chunk)
 	}
 }
@@ -56,9 +67,24 @@ func (s *Scanner) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
-// Reset makes the next Scan start a new value.
+// End reports the remaining ciphertexts of the value, and releases its decompressors.
+func (s *Scanner) End() { s.top.end() }
+
+// Err says why compressed data within the value that has ended could not be searched to its end. It wraps
+// [rowfile.ErrExpansion] or [rowfile.ErrInputCorrupt].
+func (s *Scanner) Err() error { return s.value.err }
+
+// ScanValue searches one whole value.
+func (s *Scanner) ScanValue(value []byte) {
+	s.Reset()
+	s.Scan(value)
+	s.End()
+}
+
+// Reset ends the value and forgets it.
 func (s *Scanner) Reset() {
-	s.top.reset()
+	s.End()
+	s.value = valueState{found: s.value.found}
 	s.start.Reset()
 	s.isBinary = false
 }
@@ -67,6 +93,7 @@ func (s *Scanner) Reset() {
 // whose header has all its keys. Armored files are read whole, because a text can hold several.
 func (s *Scanner) Search(ctx context.Context, value io.Reader) error {
 	s.Reset()
+	defer s.End()
 	err := s.searchPart(&s.start, value)
 	if err != nil || s.start.Len() < largeBytes || isAgeFile(s.Start()) && s.isBinary {
 		return err
@@ -86,53 +113,4 @@ func (s *Scanner) searchPart(buffer *bytes.Buffer, value io.Reader) error {
 	s.Scan(buffer.Bytes())
 	s.isBinary = s.isBinary || s.hasBinary(buffer.Bytes())
 	return err
-}
-
-// layer searches the input, or one way to decode it.
-type layer struct {
-	found     func(crypto.Header)
-	encodings int    // how many have been removed from this stream
-	tail      []byte // the last bytes, in which a header may have begun
-	text      textFilter
-	decoders  []*decoder // nil until the stream has had text
-}
-
-func (l *layer) write(data []byte) {
-	l.searchHeaders(data)
-	if l.encodings == maxEncodings {
-		return
-	}
-	text := l.text.filter(data)
-	if len(text) == 0 {
-		return
-	}
-	if l.decoders == nil {
-		next := layer{found: l.found, encodings: l.encodings + 1}
-		l.decoders = []*decoder{newDecoder(base64Digits, next), newDecoder(hexDigits, next)}
-	}
-	for _, d := range l.decoders {
-		d.write(text)
-	}
-}
-
-// searchHeaders reports the headers that end in data.
-func (l *layer) searchHeaders(data []byte) {
-	window := append(l.tail, data...)
-	crypto.SearchHeaders(window, func(h crypto.Header, end int) {
-		if end > len(l.tail) {
-			l.found(h)
-		}
-	})
-	l.tail = append(window[:0], window[max(0, len(window)-crypto.MaxHeaderBytes):]...)
-}
-
-func (l *layer) reset() {
-	if len(l.tail) == 0 { // nothing was written
-		return
-	}
-	l.tail = l.tail[:0]
-	l.text.reset()
-	for _, d := range l.decoders {
-		d.reset()
-	}
 }

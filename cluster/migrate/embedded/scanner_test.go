@@ -99,6 +99,7 @@ func scan(data []byte, bytesPerWrite int) (found []crypto.Header) {
 	for part := range slices.Chunk(data, bytesPerWrite) {
 		s.Scan(part)
 	}
+	s.End()
 	return found
 }
 
@@ -220,25 +221,48 @@ func TestRandomBytesHaveNoMatch(t *testing.T) {
 		if _, err := io.CopyN(w, rand.NewChaCha8([32]byte{1}), int64(tier.Size(4<<20, 1<<30))); err != nil {
 			t.Fatal(err)
 		}
+		s.End()
+		if s.Err() != nil {
+			t.Errorf("random bytes are unknown: %v", s.Err())
+		}
 	}
 }
 
-// heldBytes returns the largest number of bytes that this decoding layer, or any layer nested in it, keeps in its
-// buffers from one call of Write to the next.
-func (l *layer) heldBytes() int {
-	held := len(l.tail) + len(l.text.held)
-	for _, d := range l.decoders {
-		for i := range d.aligned {
-			held = max(held, d.aligned[i].heldBytes())
+// checkHeld checks what a decoder, and each one after it, keeps in its buffers from one write to the next.
+func checkHeld(t *testing.T, d decoder) {
+	check := func(held, limit int) {
+		if held > limit {
+			t.Fatalf("%T holds %d items, want at most %d", d, held, limit)
 		}
 	}
-	return held
+	switch d := d.(type) {
+	case *compressed:
+		check(len(d.held), 2*heldBytes)
+		checkHeld(t, d.rest)
+		checkHeld(t, d.content.first)
+	case *uncompressed:
+		check(len(d.headers.window), maxSpelledBytes)
+		check(len(d.text.held), maxEscapeBytes)
+		for _, next := range d.decoders {
+			checkHeld(t, next)
+		}
+	case *digits:
+		check(len(d.packed), MinHeaderBytes)
+		for i := range d.aligned {
+			checkHeld(t, d.aligned[i].first)
+		}
+	case *numbers:
+		check(len(d.items)+len(d.decoded), maxSortedItems)
+		checkHeld(t, d.next.first)
+	}
 }
 
 // costlyPatterns are inputs that make the scanner work hard when they are repeated. They look like the start of a
 // ciphertext header or of an escape sequence, or they can be decoded again and again, as in Base64 within Base64.
 var costlyPatterns = []string{
 	"\x01", "\x01\x01\x00\x3f", "\x00", "A", "3", "V", "VlZW", `\`, "&#x0", " ", strings.Repeat("a", 47) + "\xff",
+	`\x01`, `\x01\x01\x00\x01a`, "\x01\x01\x00\x01a", "1,", `"9":1,`, "x^", "\x1f\x8b\x08", "\x28\xb5\x2f\xfd\x00\x00",
+	"\x78\x01\x00\xff\xff\x00\x00",
 }
 
 // FuzzScanner checks that a ciphertext is found whatever data surrounds it, and that the scanner's buffers stay bounded.
@@ -257,10 +281,9 @@ func FuzzScanner(f *testing.F) {
 		s := NewScanner(func(h crypto.Header) { isFound = isFound || h == want })
 		for part := range slices.Chunk(value, 1+g.IntN(5000)) {
 			s.Scan(part)
-			if held := s.top.heldBytes(); held > crypto.MaxHeaderBytes+maxEscapeBytes {
-				t.Fatalf("a layer holds %d bytes", held)
-			}
+			checkHeld(t, s.top.first)
 		}
+		s.End()
 		if !isFound {
 			t.Errorf("%v is not found in %q", want, value)
 		}

@@ -16,10 +16,10 @@ const (
 const minTextBytes = 48
 
 // escapes lists the escape sequences of JSON, YAML, URLs and XML that can interrupt Base64 or hexadecimal, by their
-// first character. Those for white space and padding have no replacement, because the decoders ignore both.
+// first character. White space and padding need no replacement, unless they can separate the numbers of a list.
 var escapes = [256][]struct{ sequence, replacement string }{
 	'\\': {
-		{`\n`, ""}, {`\r`, ""}, {`\t`, ""}, {`\u000a`, ""}, {`\u000d`, ""}, {`\u003d`, ""},
+		{`\n`, " "}, {`\r`, ""}, {`\t`, " "}, {`\u000a`, ""}, {`\u000d`, ""}, {`\u003d`, ""},
 		{`\u002b`, "+"}, {`\u002f`, "/"},
 	},
 	'%': {{"%0a", ""}, {"%0d", ""}, {"%20", ""}, {"%3d", ""}, {"%2b", "+"}, {"%2f", "/"}},
@@ -37,7 +37,15 @@ type textFilter struct {
 	text []byte
 }
 
-func (f *textFilter) reset() { f.held = f.held[:0] }
+// end returns the text that was held back.
+func (f *textFilter) end() []byte {
+	if len(f.held) == 0 {
+		return nil
+	}
+	text := f.filter([]byte("      "))
+	f.held = f.held[:0]
+	return text
+}
 
 // filter returns the text in the next part of the stream. The result is valid until the next call.
 func (f *textFilter) filter(data []byte) []byte {
@@ -89,7 +97,7 @@ func matchEscape(text []byte) (replacement string, length int) {
 // appendText appends each run of text that has minTextBytes, or that may continue in another part of the stream. It
 // drops zero bytes, which turns UTF-16 into ASCII.
 func appendText(text, data []byte) []byte {
-	for at := 0; at < len(data); at = nextRun(data, at+1) {
+	for at := 0; at < len(data); at = nextRun(data, at+1, &isText) {
 		for at < len(data) && isText[data[at]] {
 			if data[at] == 0 {
 				at++
@@ -109,9 +117,9 @@ func appendText(text, data []byte) []byte {
 	return text
 }
 
-// nextRun returns the start of the next run of text that has minTextBytes or reaches the end of data. It checks each
-// candidate from its end, and so skips most bytes of binary data.
-func nextRun(data []byte, from int) int {
+// nextRun returns the start of the next run of some ASCII characters that has minTextBytes or reaches the end of data.
+// It checks each candidate from its end, and so skips most other bytes.
+func nextRun(data []byte, from int, isInRun *[256]bool) int {
 	const lastWord = minTextBytes - wordBytes
 	for from < len(data) {
 		if from+minTextBytes <= len(data) && binary.LittleEndian.Uint64(data[from+lastWord:])&highBits != 0 {
@@ -119,7 +127,7 @@ func nextRun(data []byte, from int) int {
 			continue
 		}
 		start := min(from+minTextBytes, len(data))
-		for start > from && isText[data[start-1]] {
+		for start > from && isInRun[data[start-1]] {
 			start--
 		}
 		if start == from {

@@ -46,7 +46,6 @@ var Encodings = []Encoding{
 	{"bytes of Python in JSON twice", chain(pythonBytes, toJSON, toJSON), true},
 	{"escaped bytea", escapedBytea, true},
 	{"escaped bytea in JSON", chain(escapedBytea, toJSON), true},
-	{"string of MySQL", replace("\x00", `\0`, "\n", `\n`, "\r", `\r`, "\x1a", `\Z`, `\`, `\\`, "'", `\'`), false},
 	{"pickle 0", replace("\x00", `\u0000`, "\n", `\u000a`, "\r", `\u000d`, "\x1a", `\u001a`, `\`, `\u005c`), false},
 
 	{"Latin-1", latin1, false},

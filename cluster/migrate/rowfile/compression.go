@@ -150,15 +150,20 @@ func (u *decompressor) open() (err error) {
 	case u.compression == Gzip:
 		decoded, err = gzip.NewReader(u.buffer)
 	default:
-		decoded, err = zstd.NewReader(
-			u.buffer, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
-			zstd.WithDecoderMaxWindow(MaxWindow), zstd.WithDecoderMaxMemory(MaxWindow),
-		)
+		decoded, err = NewZstdReader(u.buffer)
 	}
 	if err == nil {
 		u.decoded, err = u.convert(bufio.NewReader(decoded))
 	}
 	return err
+}
+
+// NewZstdReader returns a decoder within [MaxWindow]. It starts no goroutine, so it need not be closed.
+func NewZstdReader(r io.Reader) (*zstd.Decoder, error) {
+	return zstd.NewReader(
+		r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
+		zstd.WithDecoderMaxWindow(MaxWindow), zstd.WithDecoderMaxMemory(MaxWindow),
+	)
 }
 
 // explain turns a decoder's error into [ErrInputCorrupt] with the offset. Errors of the underlying reader pass through.

@@ -120,9 +120,8 @@ func (r plannedRows) countFurther(ctx context.Context, values map[string][]byte)
 	scanner := embedded.NewScanner(func(h crypto.Header) { further = append(further, &rowfile.Row{Blob: h.EmptyBlob()}) })
 	for i, key := range r.sample.keys {
 		further = nil
-		scanner.Reset()
 		rest := bytes.ReplaceAll(values[key], r.sample.own[i], []byte(" "))
-		scanner.Scan(rest)
+		scanner.ScanValue(rest)
 		for _, blob := range table.ForeignBlobs(rest) {
 			further = append(further, &rowfile.Row{Blob: blob})
 		}

@@ -38,11 +38,9 @@ func newAlphabet(shifts []uint8, variants ...string) *alphabet {
 // push appends a character to a number, if it is a digit.
 func (a *alphabet) push(number uint64, c byte) uint64 { return number*a.base[c] + a.value[c] }
 
-// decoder joins the bits of all digits in a text, and ignores other characters, such as line breaks, indentation and
-// padding. It passes those bits on as bytes, once for each alignment.
-//
-// It holds the last bits back. They are never part of a header, because a nonce and a tag follow each header.
-type decoder struct {
+// digits decodes Base64 or hexadecimal. It joins the bits of all digits in a text, and ignores other characters, such as
+// line breaks, indentation and padding. It passes those bits on as bytes, once for each alignment.
+type digits struct {
 	*alphabet
 	aligned  []layer // by shift
 	latest   uint64  // the latest bits
@@ -52,12 +50,12 @@ type decoder struct {
 	shifted  []byte
 }
 
-// newDecoder returns a decoder that writes to copies of an unused layer.
-func newDecoder(a *alphabet, next layer) *decoder {
-	return &decoder{alphabet: a, aligned: slices.Repeat([]layer{next}, len(a.shifts)), packed: []byte{0}}
+// newDigits returns a decoder that writes to copies of an unused layer.
+func newDigits(a *alphabet, next layer) *digits {
+	return &digits{alphabet: a, aligned: slices.Repeat([]layer{next}, len(a.shifts)), packed: []byte{0}}
 }
 
-func (d *decoder) write(text []byte) {
+func (d *digits) write(text []byte) {
 	d.decode(text)
 	size := len(d.packed) - 1
 	d.hasBegun = d.hasBegun || size >= MinHeaderBytes
@@ -77,7 +75,7 @@ func (d *decoder) write(text []byte) {
 }
 
 // decode appends the bytes of a text to packed, and leaves room for another word.
-func (d *decoder) decode(text []byte) {
+func (d *digits) decode(text []byte) {
 	end := uint(len(d.packed))
 	out := slices.Grow(d.packed, len(text)+wordBytes)
 	out = out[:cap(out)]
@@ -120,7 +118,11 @@ func shiftRight(dst, src []byte, shift uint8) {
 	}
 }
 
-func (d *decoder) reset() {
+func (d *digits) end() {
+	// The last bits are held back. Only compressed data needs them, because a nonce and a tag follow each header.
+	if d.hasBegun && d.aligned[0].value.openStreams > 0 {
+		d.write([]byte("00"))
+	}
 	d.pending = 0
 	d.packed = append(d.packed[:0], 0)
 	if !d.hasBegun {
@@ -128,6 +130,6 @@ func (d *decoder) reset() {
 	}
 	d.hasBegun = false
 	for i := range d.aligned {
-		d.aligned[i].reset()
+		d.aligned[i].end()
 	}
 }
