@@ -48,11 +48,9 @@ type retirement struct {
 	// Unknown lists the unknown rows of each place that has any.
 	Unknown []census.UnknownRows `json:"unknown,omitempty"`
 	// Statement says what was searched, and how to repeat that.
-	Statement *evidence `json:"statement,omitempty"`
+	Statement *census.Evidence `json:"statement,omitempty"`
 	rowdir.Omissions
 	kms.ResponseInfo
-	hasEnvelopes bool             // the census has found ciphertexts inside another format
-	knownRows    int64            // the rows whose keys the census has found
 	versions     []kms.KeyVersion // newest first; nil if the caller may not list them
 	primary      string           // the id of the version that encrypted when the census began
 	wasPreviewed bool             // a preview has shown the key's creation and last use
@@ -60,8 +58,6 @@ type retirement struct {
 	everywhere   bool             // the key has replicas besides a partner, so its deletion needs kms.ScopeAll
 	elsewhere    error            // set if only a region that the caller does not reach can delete the key
 	incomplete   error            // set if a region has not confirmed the deletion
-	hasNonFiles  bool             // Census includes a directory or a database
-	empty        []string         // why places of Census are no evidence
 	checksOld    bool             // --version old
 	isImported   bool             // the key has imported material; set only with checksOld
 	pendingUntil string           // the date of a deletion that was scheduled earlier
@@ -113,7 +109,10 @@ needed or in use, none is deleted. The command reports each key, and can be
 repeated. An earlier deletion keeps its date, which is a failure if that is later
 than --pending-days. If your credentials do not reach the home region of some keys,
 those fail and the others are deleted: repeat the command in that region. A key
-that is already pending deletion and still has ciphertexts is only reported.
+that is already pending deletion and still has ciphertexts is only reported. But
+if all keys are pending deletion, --dry-run fails for it, as for a single key. So
+the statement's command, which names the retired keys, notices a ciphertext that
+has come back.
 
 --tag needs kms:ListKeys, and kms:ListResourceTags on all keys. It selects this
 region's keys, so it misses the partner's --local keys.
@@ -132,13 +131,15 @@ The check covers only the places that you pass, so include every place that
 stores ciphertexts: files with --census, a directory with --dir and --glob, and a
 database with --db. It takes one directory and one database, so check any others
 with --dry-run first. Like "meridian key census", the command finds ciphertexts
-inside other formats, and no flag overrides one that it has found. It ends with a
-statement of what was searched, and of how to repeat that.
+inside other formats, and no flag overrides one that it has found. It searches all
+fields of a file's rows. It ends with a statement of what was searched, and of how
+to repeat that.
 
 --db searches the whole database, and stops if it cannot read a table or column.
 With --table, --key and --column, each value of that column must also be a known
-ciphertext, NULL or empty. --where filters only that column, and --exclude never
-leaves it out. So --exclude '*' checks that column alone.`,
+ciphertext, NULL or empty. --where limits only that rule: the other rows are
+searched like the rest of the database, unless --exclude matches the column.
+--exclude '*' checks the named column alone.`,
 		Example: `  meridian key retire alias/payments --version 2 --census keys.jsonl archive.csv.gz
   meridian key retire alias/old --census keys.jsonl --pending-days 30
   meridian key retire --tag app=invoices --db env://DB
@@ -217,10 +218,15 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 	if s.Explain {
 		return deleteRetired(ctx, s, f, ref, k, r)
 	}
-	if err := f.count(c, s.Printer, []string{k.ID}, r); err != nil {
+	e, err := f.takeCensus(c, s.Printer, []string{k.ID})
+	if err != nil {
 		return err
 	}
-	if err := cmp.Or(r.checkNoCiphertext(), f.checkEvidence(r)); err != nil {
+	r.count(e)
+	for _, place := range e.Places {
+		r.Census = append(r.Census, place.Label)
+	}
+	if err := cmp.Or(r.checkNoCiphertext(), r.checkEvidence()); err != nil {
 		return cmp.Or(s.Value(r, func(io.Writer) {}), err)
 	}
 	r.ResponseInfo = k.ResponseInfo

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/migrate/census"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/migrate/table"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -28,110 +29,96 @@ func (f *retireFlags) checkPlaces(c *cobra.Command) error {
 	return errors.Join(dirErr, f.table.check(c))
 }
 
-// countPlaces takes a census of each place, and passes it to add.
-func (f *retireFlags) countPlaces(c *cobra.Command, p *cliout.Printer, add func(place, *censusView)) error {
+// takeCensus searches all places. refs name the keys in the statement. It prints the unknown rows, even with --quiet.
+func (f *retireFlags) takeCensus(c *cobra.Command, p *cliout.Printer, refs []string) (*census.Evidence, error) {
+	e := &census.Evidence{
+		Began: time.Now().UTC().Format(time.RFC3339), Exclude: f.table.exclude, AllowUnreadable: f.unreadable,
+		NotCovered: census.NotCovered, Repeat: f.repeatCommand(c, refs, f.tags),
+	}
+	if err := f.countPlaces(c, p, e); err != nil {
+		return nil, err
+	}
+	if len(e.Totals.Unknown) > 0 && f.unreadable {
+		fmt.Fprintln(p.Err, "--allow-unreadable passes over these, which may need the key:")
+	}
+	for _, kinds := range e.Totals.Unknown {
+		if f.unreadable || p.IsHuman() {
+			writeUnknown(p.Err, kinds)
+		}
+	}
+	return e, nil
+}
+
+// countPlaces adds a census of each place to the evidence.
+func (f *retireFlags) countPlaces(c *cobra.Command, p *cliout.Printer, e *census.Evidence) error {
 	for _, path := range f.census {
-		var census censusView
-		census.SearchesWholeRows = true
-		switch err := f.rows.count(c, &census, path); {
+		var view censusView
+		view.SearchesWholeRows = true
+		switch err := f.rows.count(c, &view, path); {
 		case rowfile.IsFormatError(err):
 			return clierr.UsageError("%w", err)
 		case err != nil:
 			return err
 		}
-		add(place{Kind: kindFile, Name: path}, &census)
+		e.Add(census.Place{Kind: census.KindFile, Name: path}, &view.Census)
 	}
 	if f.dir.given() {
-		var census censusView
-		if err := f.dir.count(c, p, &census); err != nil {
+		var view censusView
+		if err := f.dir.count(c, p, &view); err != nil {
 			return err
 		}
-		add(place{Kind: kindDirectory, Name: f.dir.dir, Glob: f.dir.glob}, &census)
+		dir := census.Place{Kind: census.KindDirectory, Name: f.dir.dir, Glob: f.dir.glob, Omissions: view.Omissions}
+		e.Add(dir, &view.Census)
 	}
 	if f.table.given() {
-		return f.countDatabase(c, p, add)
+		return f.countDatabase(c, p, e)
 	}
 	return nil
 }
 
-// countDatabase takes a census of the named column, if there is one, and another of the rest of the database.
-func (f *retireFlags) countDatabase(c *cobra.Command, p *cliout.Printer, add func(place, *censusView)) (err error) {
+// countDatabase takes a census of the named column, if there is one, and another of the rest of the database. With
+// --where, the rest includes that column, so that the filter hides no row.
+func (f *retireFlags) countDatabase(c *cobra.Command, p *cliout.Printer, e *census.Evidence) (err error) {
 	ctx, stop := process.Interruptible(c.Context())
 	defer stop()
 	var named *table.Table
 	if spec := f.table.spec; spec.Table != "" {
-		var census censusView
-		named, err = f.table.countColumn(ctx, p, &census)
+		var view censusView
+		named, err = f.table.countColumn(ctx, p, &view)
 		if err != nil {
 			return err
 		}
-		add(place{Kind: kindColumn, Name: named.Database(), Table: spec.Table, Column: spec.Blob, Where: spec.Where}, &census)
+		column := census.Place{
+			Kind: census.KindColumn, Name: named.Database(), Table: spec.Table, Column: spec.Blob, Where: spec.Where,
+		}
+		e.Add(column, &view.Census)
 		if slices.Equal(f.table.exclude, []string{excludeAll}) {
 			return nil
 		}
 	}
-	var census censusView
-	if err := f.table.searchDatabase(ctx, p, &census, named, !f.unreadable); err != nil {
+	var view censusView
+	if err := f.table.searchDatabase(ctx, p, &view, named, !f.unreadable); err != nil {
 		return err
 	}
-	add(place{Kind: kindDatabase, Name: census.Database.Database}, &census)
+	coverage := &view.Database.Coverage
+	e.Add(census.Place{Kind: census.KindDatabase, Name: coverage.Database, Coverage: coverage}, &view.Census)
 	return nil
 }
 
-// count runs the census over all places and adds the totals to r and the others. keys name the keys in the statement.
-// It prints the unknown rows, even with --quiet.
-func (f *retireFlags) count(
-	c *cobra.Command, p *cliout.Printer, keys []string, r *retirement, others ...*retirement,
-) error {
-	r.Statement = &evidence{
-		Began: time.Now().UTC().Format(time.RFC3339), Exclude: f.table.exclude, AllowUnreadable: f.unreadable,
-		NotCovered: notCovered, Repeat: repeatCommand(c, keys, f.census),
-	}
-	r.At = r.Statement.Began
-	err := f.countPlaces(c, p, func(at place, census *censusView) {
-		census.Finish()
-		r.addPlace(at, census)
-		for _, each := range append(others, r) {
-			each.add(census)
-		}
-	})
-	if err != nil {
-		return err
-	}
-	if len(r.Unknown) > 0 && f.unreadable {
-		fmt.Fprintln(p.Err, "--allow-unreadable passes over these, which may need the key:")
-	}
-	for _, kinds := range r.Unknown {
-		if f.unreadable || p.IsHuman() {
-			writeUnknown(p.Err, kinds)
+// count takes the totals, and the counts of r's key, from the evidence.
+func (r *retirement) count(e *census.Evidence) {
+	r.Statement = e
+	r.At = e.Began
+	r.Rows = e.Totals.Rows
+	r.Unreadable = e.Totals.Unreadable()
+	r.Unknown = e.Totals.Unknown
+	r.Omissions = e.Totals.Omissions
+	r.Needed = e.Under(r.Key)
+	for _, n := range r.Needed {
+		if r.covers(n.Version) {
+			r.Ciphertexts += n.Blobs
 		}
 	}
-	return nil
-}
-
-// checkEvidence fails if a source is no evidence, or if a row or a place is unknown without --allow-unreadable.
-func (f *retireFlags) checkEvidence(r *retirement) error {
-	subject := r.subject()
-	switch hidden := r.Statement.hidden(); {
-	case len(hidden) > 0 && !f.unreadable:
-		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"these places of the database cannot be read, so they might still need %s: %s", subject, describeHidden(hidden,
-				"Where no GRANT helps, pass --allow-unreadable, but only if you know that those places do not need it"),
-		))
-	case len(r.empty) > 0: // for example, a pattern that matches no file
-		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"%s, so there is no evidence whether %s is needed; if that source should "+
-				"be empty, omit it and pass one that has ciphertexts",
-			strings.Join(r.empty, "; "), subject,
-		))
-	case r.Unreadable > 0 && !f.unreadable:
-		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"some values were not recognized (%s), so they might still need %s. Pass --allow-unreadable only if you "+
-				"know that none does",
-			r.describeUnknown(), subject,
-		))
-	}
-	return nil
 }
 
 // checkNoCiphertext fails if the census has found a ciphertext that needs the key or the version.
@@ -219,55 +206,12 @@ func (r *retirement) describePlaces() string {
 	return cliout.Printable(strings.Join(parts, "; "))
 }
 
-// addPlace adds a place to the statement, and notes if it is no evidence.
-func (r *retirement) addPlace(at place, census *censusView) {
-	r.Unmatched += census.Unmatched
-	r.PassedOver = append(r.PassedOver, census.PassedOver...)
-	r.Census = append(r.Census, at.String())
-	r.hasNonFiles = r.hasNonFiles || at.Kind != kindFile
-	hasColumn := slices.ContainsFunc(r.Statement.Places, func(p place) bool { return p.Kind == kindColumn })
-	switch {
-	case at.Kind == kindDatabase && hasColumn: // that column is the evidence
-	case (at.Kind == kindDatabase || at.Kind == kindColumn) && len(census.Counts) == 0:
-		r.empty = append(r.empty, at.String()+": no ciphertext found")
-	case census.Rows == 0:
-		r.empty = append(r.empty, at.String()+": no rows found")
-	}
-	r.Statement.Places = append(r.Statement.Places, at.withCounts(census))
-}
-
-// add adds the counts of one place.
-func (r *retirement) add(census *censusView) {
-	r.Rows += census.Rows
-	r.hasEnvelopes = r.hasEnvelopes || census.Envelopes > 0
-	r.knownRows += census.Rows - census.Unknown
-	r.Unreadable += census.Unknown
-	for _, place := range census.PassedOver {
-		if !place.IsRow {
-			r.Unreadable++
-		}
-	}
-	if census.Database != nil {
-		r.Unreadable += int64(len(census.Database.Hidden))
-	}
-	if census.Unknown > 0 {
-		r.Unknown = append(r.Unknown, census.Kinds)
-	}
-	for _, n := range census.Counts {
-		if n.Key != r.Key {
-			continue
-		}
-		r.Needed = append(r.Needed, n)
-		if r.covers(n.Version) {
-			r.Ciphertexts += n.Blobs
-		}
-	}
-}
-
 // censusSummary describes the census in one line.
 func (r *retirement) censusSummary() string {
+	totals := &r.Statement.Totals
+	knownRows := totals.Rows - totals.UnknownRows
 	noun := "file"
-	if r.hasNonFiles {
+	if slices.ContainsFunc(r.Statement.Places, func(p census.Place) bool { return p.Kind != census.KindFile }) {
 		noun = "place"
 	}
 	unit := "version"
@@ -288,26 +232,26 @@ func (r *retirement) censusSummary() string {
 	case r.Ciphertexts > 0: // only a set has a statement then
 		finding = "keys that are left unchanged still have " + formatCiphertexts(r.Ciphertexts)
 		if r.Unreadable > 0 {
-			finding += "; " + r.describeUnknown() + " may need " + subject
+			finding += "; " + describeUnknown(totals) + " may need " + subject
 		}
-	case r.knownRows == 0:
-		finding = r.describeUnknown() + " may need " + subject
+	case knownRows == 0:
+		finding = describeUnknown(totals) + " may need " + subject
 	case r.Unreadable > 0:
 		finding = fmt.Sprintf("%s under other %ss; %s may need %s",
-			cliout.FormatNumber(uint64(r.knownRows)), unit, r.describeUnknown(), subject)
-	case r.hasEnvelopes:
-		finding = "a search, which cannot see into compressed parts, found none under " + subject
+			cliout.FormatNumber(uint64(knownRows)), unit, describeUnknown(totals), subject)
+	case totals.HasEnvelopes:
+		finding = "a search, which cannot see into every format, found none under " + subject
 	}
 	if r.Unmatched > 0 {
 		finding += "; the pattern left out " + formatFiles(r.Unmatched)
 	}
-	sources := cliout.FormatCount(uint64(len(r.Census)), noun, noun+"s")
+	sources := cliout.FormatCount(uint64(len(r.Statement.Places)), noun, noun+"s")
 	return fmt.Sprintf("%s, %s: %s", sources, formatRows(r.Rows), finding)
 }
 
 // describeFound counts the ciphertexts of the version. An envelope can have several in one row.
 func (r *retirement) describeFound() string {
-	if r.hasEnvelopes || r.Ciphertexts > r.Rows {
+	if r.Statement.Totals.HasEnvelopes || r.Ciphertexts > r.Rows {
 		return formatCiphertexts(r.Ciphertexts) + " in " + formatRows(r.Rows)
 	}
 	return shareOfRows(r.Ciphertexts, r.Rows)
@@ -315,17 +259,4 @@ func (r *retirement) describeFound() string {
 
 func formatCiphertexts(n int64) string {
 	return cliout.FormatCount(uint64(n), "ciphertext", "ciphertexts")
-}
-
-// describeUnknown counts the rows and the other places about which the census says nothing.
-func (r *retirement) describeUnknown() string {
-	var parts []string
-	rows := r.Rows - r.knownRows
-	if rows > 0 {
-		parts = append(parts, cliout.FormatCount(uint64(rows), "unknown row", "unknown rows"))
-	}
-	if places := r.Unreadable - rows; places > 0 {
-		parts = append(parts, cliout.FormatCount(uint64(places), "unreadable place", "unreadable places"))
-	}
-	return strings.Join(parts, " and ")
 }

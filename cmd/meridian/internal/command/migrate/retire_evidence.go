@@ -9,155 +9,152 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/migrate/rowdir"
+	"meridian/cluster/migrate/census"
 	"meridian/cluster/migrate/table"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
-// evidence is the part of a statement that says what was searched. It is the same for one key and for several.
-type evidence struct {
-	Began  string  `json:"began"`
-	Places []place `json:"places"`
-	// Exclude has the patterns of --exclude. The places that they match are in the database's coverage.
-	Exclude         []string `json:"exclude,omitempty"`
-	AllowUnreadable bool     `json:"allow_unreadable"`
-	NotCovered      []string `json:"not_covered"` // by any search
-	Repeat          string   `json:"repeat"`      // the command that repeats the check
-}
+// maxListedTables is the number of tables up to which the text of a statement names each. Its JSON names all.
+const maxListedTables = 20
 
-type placeKind string
-
-const (
-	kindFile      placeKind = "file"
-	kindDirectory placeKind = "directory"
-	kindColumn    placeKind = "column"
-	kindDatabase  placeKind = "database"
-)
-
-// place is one source of a census, with its filters and counts.
-type place struct {
-	Kind   placeKind `json:"kind"`
-	Name   string    `json:"name"` // a path, or a database's URL without user, password and parameters
-	Glob   string    `json:"glob,omitempty"`
-	Table  string    `json:"table,omitempty"`
-	Column string    `json:"column,omitempty"`
-	Where  string    `json:"where,omitempty"`
-
-	Rows        int64 `json:"rows"`        // in a database, only those with a ciphertext or an archive
-	Ciphertexts int64 `json:"ciphertexts"` // under any key
-	Unknown     int64 `json:"unknown"`     // rows
-	rowdir.Omissions
-	Coverage *table.Coverage `json:"coverage,omitempty"`
-}
-
-// notCovered lists what no search can see.
-var notCovered = []string{
-	"other files and databases, backups, queues and caches",
-	"ciphertexts inside encrypted data, or compressed in another way than a whole file or value in gzip or zstd",
-	"ciphertexts in a database's schema, such as in a column's default, a view or a function",
-	"ciphertexts that were written, or moved to another table, after the search began",
-}
-
-// String names the place briefly, as the command line has named it.
-func (p place) String() string {
-	switch {
-	case p.Kind == kindDirectory:
-		return p.Name + " (" + p.Glob + ")"
-	case p.Kind == kindDatabase:
-		return "database " + p.Name
-	case p.Kind == kindColumn && p.Where != "":
-		return fmt.Sprintf("table %s where %s (column %s)", p.Table, p.Where, p.Column)
-	case p.Kind == kindColumn:
-		return fmt.Sprintf("table %s (column %s)", p.Table, p.Column)
+// checkEvidence fails if the censuses cannot show that the subject of r is not needed.
+func (r *retirement) checkEvidence() error {
+	var err error
+	switch e := r.Statement; e.Gap() {
+	case census.NoGap:
+		return nil
+	case census.HiddenPlaces:
+		err = fmt.Errorf(
+			"these places of the database cannot be read, so they might still need %s: %s As a last resort, "+
+				"--allow-unreadable passes over every place and value that cannot be read, now or later",
+			r.subject(), describeHidden(e.Hidden()),
+		)
+	case census.EmptyPlaces:
+		err = fmt.Errorf(
+			"%s, so there is no evidence whether %s is needed; if that source should be empty, omit it and pass one "+
+				"that has ciphertexts", strings.Join(e.Empty(), "; "), r.subject(),
+		)
+	case census.UnknownValues:
+		err = fmt.Errorf(
+			"some values were not recognized (%s), so they might still need %s. Pass --allow-unreadable only if you "+
+				"know that none does", describeUnknown(&e.Totals), r.subject(),
+		)
 	}
-	return p.Name
+	return clierr.Fail(clierr.ExitVerification, err)
 }
 
-// withCounts returns the place with the results of its census, and with an absolute path if one is known.
-func (p place) withCounts(census *censusView) place {
-	if path, err := filepath.Abs(p.Name); err == nil && p.Name != "-" && (p.Kind == kindFile || p.Kind == kindDirectory) {
-		p.Name = path
+// describeHidden lists the places that cannot be read. It offers the grants that help, and then the flags that leave
+// out exactly these places.
+func describeHidden(hidden []table.HiddenPlace) string {
+	var places, grants, flags []string
+	for _, h := range hidden {
+		places = append(places, h.Name+" ("+h.Reason+")")
+		if h.Grant != "" {
+			grants = append(grants, h.Grant)
+		}
+		if h.Exclude != "" {
+			flags = append(flags, "--exclude", h.Exclude)
+		}
 	}
-	p.Rows = census.Rows
-	p.Unknown = census.Unknown
-	p.Omissions = census.Omissions
-	for _, n := range census.Counts {
-		p.Ciphertexts += n.Blobs
+	text := strings.Join(places, ", ") + "."
+	if len(grants) > 0 {
+		text += " To search them, have the database's owner run: " + strings.Join(slices.Compact(grants), " ")
 	}
-	if census.Database != nil {
-		p.Coverage = &census.Database.Coverage
+	if len(flags) > 0 {
+		text += " If you know that a place holds no ciphertext, leave it out (" + shellWords(flags...) + ")."
 	}
-	return p
+	return text
 }
 
-// hidden returns the places of the database that could not be read.
-func (e *evidence) hidden() []table.HiddenPlace {
-	if i := slices.IndexFunc(e.Places, func(p place) bool { return p.Coverage != nil }); i >= 0 {
-		return e.Places[i].Coverage.Hidden
+// describeUnknown counts the rows and the other places about which the census says nothing.
+func describeUnknown(t *census.Totals) string {
+	var parts []string
+	if t.UnknownRows > 0 {
+		parts = append(parts, cliout.FormatCount(uint64(t.UnknownRows), "unknown row", "unknown rows"))
 	}
-	return nil
+	if t.UnreadPlaces > 0 {
+		parts = append(parts, cliout.FormatCount(uint64(t.UnreadPlaces), "unreadable place", "unreadable places"))
+	}
+	return strings.Join(parts, " and ")
 }
 
-// repeatedFlags decide which keys and ciphertexts a retirement checks, and whether it passes. None can hold a secret.
+// repeatedFlags decide which ciphertexts a retirement checks, and whether it passes. None can hold a secret.
 var repeatedFlags = []string{
-	"region", "tag", "version", "format", "col-ciphertext", "dir", "glob", "db", "table", "key", "column", "where",
+	"region", "version", "format", "col-ciphertext", "dir", "glob", "db", "table", "key", "column", "where",
 	"exclude", "allow-unreadable", "pending-days",
 }
 
-// repeatCommand returns the command line that checks the same keys in the same places, and changes nothing.
-func repeatCommand(c *cobra.Command, keys, files []string) string {
+// repeatCommand returns the command line that checks some keys, or those with some tags, in the same places. It changes
+// nothing.
+func (f *retireFlags) repeatCommand(c *cobra.Command, keys, tags []string) string {
 	words := slices.Concat([]string{"meridian", "key", "retire"}, keys, []string{"--dry-run"})
-	for _, file := range files {
+	for _, tag := range tags {
+		words = append(words, "--tag", tag)
+	}
+	for _, file := range f.census {
 		words = append(words, "--census", file)
 	}
 	words = append(words, changedFlags(c, func(name string) bool { return slices.Contains(repeatedFlags, name) })...)
 	return shellWords(words...)
 }
 
-// write prints the evidence, after the given label and value pairs.
-func (e *evidence) write(w io.Writer, summary string, fields ...string) {
-	fields = append(fields, "  checked", e.Began, "  census", summary)
+// writeEvidence prints what was searched, after the given label and value pairs.
+func (r *retirement) writeEvidence(w io.Writer, fields ...string) {
+	e := r.Statement
+	fields = append(fields, "  checked", e.Began, "  census", r.censusSummary())
 	add := func(label string, values []string) {
 		for _, value := range values {
 			fields = append(fields, label, value)
 			label = ""
 		}
 	}
-	var searched, excluded, unread []string
+	var searched, excluded, changed, unread []string
 	for _, p := range e.Places {
-		searched = append(searched, p.describe()...)
+		searched = append(searched, describePlace(p)...)
 		for _, passed := range p.PassedOver {
 			unread = append(unread, filepath.Join(p.Name, passed.Path)+": "+passed.Reason)
 		}
 		if p.Coverage != nil {
-			excluded = append(excluded, p.Coverage.Excluded...)
+			excluded = p.Coverage.Excluded
+			changed = p.Coverage.Changed
 		}
 	}
-	for _, h := range e.hidden() {
+	for _, h := range e.Hidden() {
 		unread = append(unread, h.Name+": "+h.Reason)
 	}
-	if slices.Contains(e.Exclude, excludeAll) {
-		excluded = []string{"all other columns and tables of the database"}
+	switch {
+	case slices.Contains(e.Exclude, excludeAll):
+		excluded = []string{"all other columns and tables of the database, and any rows outside a filter"}
+	case len(excluded) > maxListedTables:
+		excluded = []string{fmt.Sprintf("%s tables and columns that match %s; --output json lists them",
+			formatNumber(int64(len(excluded))), strings.Join(e.Exclude, " or "))}
 	}
 	add("  searched", searched)
 	add("  excluded", excluded)
+	for _, name := range changed {
+		unread = append(unread, name+": it was dropped, emptied or rewritten before it was read")
+	}
 	add("  not read", unread)
 	add("  not covered", e.NotCovered)
 	add("  to repeat", []string{e.Repeat})
 	cliout.Fields(w, fields...)
 }
 
-// describe returns a line with the place and its counts, and a line for each table of a database.
-func (p place) describe() []string {
+// describePlace returns a line with the place and its counts, and a line for each table of a small database.
+func describePlace(p census.Place) []string {
 	counts := formatCiphertexts(p.Ciphertexts)
 	if p.Unknown > 0 {
 		counts += ", " + formatNumber(p.Unknown) + " unknown"
 	}
 	switch p.Kind {
-	case kindColumn:
+	case census.KindColumn:
 		return []string{fmt.Sprintf("%s in %s: %s, %s", p, p.Name, formatRows(p.Rows), counts)}
-	case kindDatabase:
+	case census.KindDatabase:
 		lines := []string{fmt.Sprintf("%s as %s: %s, %s", p, p.Coverage.User, describeTables(p.Coverage.Tables), counts)}
+		if len(p.Coverage.Tables) > maxListedTables {
+			return append(lines, "  --output json lists each table")
+		}
 		for _, t := range p.Coverage.Tables {
 			lines = append(lines, fmt.Sprintf("  %s (%s): %s", t.Name, strings.Join(t.Columns, ", "), formatRows(t.Rows)))
 		}
@@ -172,24 +169,4 @@ func describeTables(tables []*table.SearchedTable) string {
 		rows += t.Rows
 	}
 	return formatRows(rows) + " in " + formatTables(len(tables))
-}
-
-// describeHidden lists the places that cannot be read, and the grants that help. It adds advice if no grant helps with
-// some.
-func describeHidden(hidden []table.HiddenPlace, advice string) string {
-	var places, grants []string
-	for _, h := range hidden {
-		places = append(places, h.Name+" ("+h.Reason+")")
-		if h.Grant != "" {
-			grants = append(grants, h.Grant)
-		}
-	}
-	text := strings.Join(places, ", ")
-	if len(grants) < len(places) && advice != "" {
-		text += ". " + advice
-	}
-	if len(grants) > 0 {
-		text += ". To search them, have the database's owner run: " + strings.Join(slices.Compact(grants), " ")
-	}
-	return text
 }

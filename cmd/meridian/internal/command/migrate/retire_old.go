@@ -42,12 +42,15 @@ func checkOldVersions(ctx context.Context, s *cli.Session, c *cobra.Command, f *
 	if s.Explain || set.Err() != nil {
 		return reportSet(ctx, set, all)
 	}
-	if err := f.count(c, s.Printer, refs, all, each...); err != nil {
+	e, err := f.takeCensus(c, s.Printer, refs)
+	if err != nil {
 		return err
 	}
-	evidenceErr := f.checkEvidence(all)
+	all.count(e)
+	evidenceErr := all.checkEvidence()
 	set.Each(ctx, func(i int, k *cli.SetKey) error {
 		r := each[i]
+		r.count(e)
 		k.Ciphertexts = r.Ciphertexts
 		switch {
 		case k.Done != "":

@@ -8,9 +8,11 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/migrate/census"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -35,7 +37,7 @@ func (f *retireFlags) takeKeys(args []string) (refs []string) {
 // retiredSet is the output of `meridian key retire` for several keys.
 type retiredSet struct {
 	cli.KeySet
-	Statement *evidence `json:"statement,omitempty"` // missing if the command has stopped before the census
+	Statement *census.Evidence `json:"statement,omitempty"` // missing if the command has stopped before the census
 }
 
 // reportSet prints the result of each key, and then the statement. all has the totals of the census.
@@ -43,7 +45,7 @@ func reportSet(ctx context.Context, set *cli.KeySet, all *retirement) error {
 	return set.ReportWith(ctx, retiredSet{*set, all.Statement}, func(w io.Writer) {
 		if all.Statement != nil {
 			fmt.Fprintln(w)
-			all.Statement.write(w, all.censusSummary())
+			all.writeEvidence(w)
 		}
 	})
 }
@@ -77,16 +79,22 @@ func retireSet(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireF
 	if set.Err() != nil {
 		return refuse()
 	}
+	preview := cli.DeletionFields(cli.DeletionTime(f.days))
 	if !s.Explain {
-		if err := f.count(c, s.Printer, refs, all, each...); err != nil {
+		e, err := f.takeCensus(c, s.Printer, refs)
+		if err != nil {
 			return err
 		}
+		all.count(e)
 		for i, k := range set.Keys {
+			each[i].count(e)
 			k.Ciphertexts = each[i].Ciphertexts
 			all.Ciphertexts += k.Ciphertexts
 		}
+		// With nothing left to retire, a dry run repeats the check of an earlier retirement.
+		isRepetition := f.DryRun && !slices.ContainsFunc(each, func(r *retirement) bool { return r.pendingUntil == "" })
 		set.Each(ctx, func(i int, k *cli.SetKey) error {
-			if each[i].isLeftPending() {
+			if each[i].isLeftPending() && !isRepetition {
 				return nil
 			}
 			return cmp.Or(each[i].checkNoCiphertext(), checkDeletable(k.Key))
@@ -94,11 +102,14 @@ func retireSet(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireF
 		if set.Err() != nil {
 			return refuse()
 		}
-		if err := f.checkEvidence(all); err != nil {
+		if err := all.checkEvidence(); err != nil {
 			return cmp.Or(s.Value(retiredSet{*set, all.Statement}, func(io.Writer) {}), err)
 		}
+		if ids := unneededKeys(each); len(ids) > 0 {
+			e.Repeat = f.repeatCommand(c, ids, nil)
+		}
+		preview = append([]string{"  census", all.censusSummary()}, preview...)
 	}
-	preview := append([]string{"  census", all.censusSummary()}, cli.DeletionFields(cli.DeletionTime(f.days))...)
 	if err := set.Confirm(&f.ConfirmFlags, "delete, in all regions,", preview...); err != nil {
 		return err
 	}
@@ -122,6 +133,17 @@ func retireSet(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireF
 		s.Warn(cli.BackupsOutlastDeletion)
 	}
 	return err
+}
+
+// unneededKeys returns the ids of the keys without ciphertexts. The statement's command names these, because a tag or an
+// alias can later select other keys, and a departed tenant's rows would fail the check.
+func unneededKeys(each []*retirement) (ids []string) {
+	for _, r := range each {
+		if r.Ciphertexts == 0 {
+			ids = append(ids, r.Key)
+		}
+	}
+	return ids
 }
 
 // checkDeletable fails unless a key's deletion can be scheduled, or is already scheduled in all its regions.

@@ -56,9 +56,7 @@ func (r *retirement) statement(w io.Writer) {
 		created = ""
 		lastUse = ""
 	}
-	r.Statement.write(
-		w, r.censusSummary(), "  version", cmp.Or(r.Version, "all"), "  created", created, "  last use", lastUse,
-	)
+	r.writeEvidence(w, "  version", cmp.Or(r.Version, "all"), "  created", created, "  last use", lastUse)
 	if len(r.Regions) > 0 {
 		fmt.Fprintln(w)
 		cli.WriteRegionResults(w, r.Regions)

@@ -161,7 +161,7 @@ func (f *tableFlags) checkConflicts(c *cobra.Command) error {
 		"col-context-to", "col-source-key", "col-associated-data",
 	}
 	for _, name := range otherFlags {
-		if c.Flags().Changed(name) {
+		if c.Flags().Changed(name) && !c.Flags().Changed("census") { // key retire reads files beside a database
 			return clierr.UsageError("--%s cannot be combined with --db: the rows are in the table", name)
 		}
 	}
