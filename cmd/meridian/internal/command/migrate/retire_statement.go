@@ -15,7 +15,8 @@ func (r *retirement) previewLines(deleteAt string) (lines []string) {
 	if r.versions != nil {
 		lines = append(lines, "  versions", fmt.Sprintf("%d; retiring all of them deletes the key", len(r.versions)))
 	}
-	if !r.DryRun { // the statement of a dry run follows immediately, and has these
+	// The statement of a dry run follows immediately, and has these. --explain-api takes no census.
+	if !r.DryRun && r.Statement != nil {
 		lines = append(lines, "  census", r.censusSummary(), "  searched", strings.Join(r.Census, ", "))
 	}
 	lines = append(lines, "  to cancel", "meridian key undelete"+r.scopeFlag())
