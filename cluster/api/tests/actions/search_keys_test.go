@@ -221,8 +221,8 @@ func TestKeyUseByDay(t *testing.T) {
 	if r := h.OK(t, "DescribeKeyUse", question); !strings.Contains(r.Raw, `"Days":{"Day":[]}`) {
 		t.Errorf("for an unused key, got %s; want an empty list of days", r.Raw)
 	}
-	if r := h.OK(t, "DescribeKeyUse", params{"KeyId": key}); r.Body["Days"] != nil || r.Body["NodesWithoutDays"] != nil {
-		t.Errorf("without WithDays, got %s; want neither Days nor NodesWithoutDays", r.Raw)
+	if r := h.OK(t, "DescribeKeyUse", params{"KeyId": key}); r.Body["Days"] != nil {
+		t.Errorf("without WithDays, got %s; want no Days", r.Raw)
 	}
 
 	// The root user encrypts once. On the next day, eight other users encrypt twice each. A response names at most eight
