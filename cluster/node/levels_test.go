@@ -66,11 +66,11 @@ func TestBuildsBeforeTheLastReleaseAreTooOld(t *testing.T) {
 	}{
 		{"", 0, true},
 		{"0.6.0", 9, true},
-		{"0.9.0+3db71a75abcd", 10, true},
-		{"0.10.0", 10, false},
-		{"0.10.0+ac7457b2abcd.modified", 10, false},
-		{"0.11.0", 10, false},
-		{"", 10, false},
+		{"0.10.0+ac7457b2abcd", 10, true},
+		{"0.11.0", 11, false},
+		{"0.11.0+c99b421fabcd.modified", 11, false},
+		{"0.12.0", 11, false},
+		{"", 11, false},
 	} {
 		if got := isOlderBuild(&protocol.NodeStatus{Build: tt.build, BuildLevel: tt.level}); got != tt.want {
 			t.Errorf("version %q with level %d is too old: %v; want %v", tt.build, tt.level, got, tt.want)

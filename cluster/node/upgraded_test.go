@@ -139,10 +139,10 @@ func TestNodeNamesTheUpgradeStepForAnOlderMember(t *testing.T) {
 	runSimulated(t, "that reports an old version", func(t *testing.T) {
 		log := newMessageLog()
 		clustertest.New(t, clustertest.Options{Log: log, Configure: func(i int, c *node.Config) {
-			c.Build = []string{"0.10.0", "0.10.0", "0.9.0"}[i]
+			c.Build = []string{"0.11.0", "0.11.0", "0.10.0"}[i]
 		}})
 		time.Sleep(time.Minute + time.Second)
-		for _, want := range []string{protocol.UpgradeStep, "peer=n3 version=0.9.0"} {
+		for _, want := range []string{protocol.UpgradeStep, "peer=n3 version=0.10.0"} {
 			if !strings.Contains(log.String(), want) {
 				t.Errorf("the log lacks %q:\n%s", want, log)
 			}

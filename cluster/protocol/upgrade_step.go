@@ -1,7 +1,7 @@
 package protocol
 
 // OldestMixedVersion is the oldest version whose nodes and servers work with this one: the last release.
-const OldestMixedVersion = "0.10.0"
+const OldestMixedVersion = "0.11.0"
 
 // UpgradeStep tells an operator what to do about a node or a server that is too old to work with this version.
 const UpgradeStep = "upgrade to " + OldestMixedVersion + " first, or stop all nodes and start them on this version " +

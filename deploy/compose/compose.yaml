@@ -3,7 +3,7 @@
 name: meridian
 
 x-container: &container
-  image: ${KMS_IMAGE:-meridian:0.11.0}
+  image: ${KMS_IMAGE:-meridian:0.12.0}
   read_only: true
   cap_drop: [ALL]
   security_opt: [no-new-privileges]

@@ -4,7 +4,7 @@ name: meridian-dev
 
 services:
   meridian:
-    image: ${KMS_IMAGE:-meridian:0.11.0}
+    image: ${KMS_IMAGE:-meridian:0.12.0}
     command: dev --host meridian --port 9410 --persist /data
     read_only: true
     cap_drop: [ALL]

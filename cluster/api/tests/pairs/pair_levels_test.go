@@ -91,7 +91,7 @@ func TestReplicaNeedsItsRegionsLevel(t *testing.T) {
 	})
 }
 
-// An older command line does not compare the levels, so the region's review must reject the key.
+// A caller of the API may not compare the levels, so the region's review must reject the key.
 func TestReviewRejectsAKeyAboveTheRegionsLevel(t *testing.T) {
 	forEachSpecAboveFloor(t, func(t *testing.T, a, b *apitest.Peer, key params) {
 		a.OK(t, "CreateKey", key)

@@ -301,7 +301,7 @@ func TestAPIErrorsHaveAdviceAndAnExitCode(t *testing.T) {
 				Endpoint: "https://h:1",
 			},
 			clierr.ExitFailed,
-			"There is no action X. If https://h:1 runs a version of Meridian before 0.10.0, " + protocol.UpgradeStep,
+			"There is no action X. If https://h:1 runs a version of Meridian before 0.11.0, " + protocol.UpgradeStep,
 		},
 		{
 			"no API",

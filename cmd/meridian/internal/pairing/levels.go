@@ -9,7 +9,7 @@ import (
 )
 
 // checkLevels returns an error if either region would send a key that needs a higher feature level than the other has.
-// The reviews cannot tell: an older release does not know such a key's spec, and a rejoin reviews only one direction.
+// The reviews are not enough, because a rejoin reviews only one direction.
 func (rs Regions) checkLevels(ctx context.Context, purpose string) error {
 	for _, r := range rs.both() {
 		if r.level <= r.other.level {

@@ -21,7 +21,7 @@ func TestInspectRejectsARegionThatCannotPair(t *testing.T) {
 	}{
 		{"FeatureLevel", store.FloorLevel, ""},
 		{"FeatureLevel", store.FloorLevel - 1, "region west: it is at feature level 9, but this command needs level 10"},
-		{"FeatureLevel", 1, "upgrade to 0.10.0 first"},
+		{"FeatureLevel", 1, "upgrade to 0.11.0 first"},
 		{"IdentityType", "RAMUser", "region west: this command needs the region's root access key"},
 		{"ExportKeysOff", true, "region west: export.keys is off"},
 		{"Status", `{"state":"active","partner":"north"}`, "region west: it is paired with north"},

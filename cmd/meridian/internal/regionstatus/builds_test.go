@@ -23,16 +23,16 @@ func TestMemberWithAnUnsupportedBuildIsNamed(t *testing.T) {
 		isNamed bool
 	}{
 		{"", 0, true}, // 0.1.0
-		{"0.9.0+3db71a75.modified", 10, true},
-		{"0.10.0+ac7457b2", 10, false},
-		{"0.11.0", 10, false},
-		{"", 10, false},
+		{"0.10.0+ac7457b2.modified", 10, true},
+		{"0.11.0+c99b421f", 11, false},
+		{"0.12.0", 11, false},
+		{"", 11, false},
 	} {
 		b := serving("b", "follower", 10)
 		b.Status.Build = tc.build
 		b.Status.BuildLevel = tc.level
 		view, _ := statusAndText([]protocol.MemberStatus{serving("a", "leader", 10), b, serving("c", "follower", 10)})
-		isNamed := view.WorstProblem() == "b runs a version before 0.10.0: "+protocol.UpgradeStep
+		isNamed := view.WorstProblem() == "b runs a version before 0.11.0: "+protocol.UpgradeStep
 		if isNamed != tc.isNamed {
 			t.Errorf("build %q of level %d: got %v; want b named: %t", tc.build, tc.level, view.Problems, tc.isNamed)
 		}

@@ -24,7 +24,7 @@ import (
 
 // This build runs on the data of two regions that an earlier release has paired. Both regions must give the responses
 // that were recorded with that release, decrypt the files that it encrypted, and accept the OIDC tokens and sessions
-// that were saved with its data. New changes in either region must reach the other.
+// that were saved with its data. Its post-quantum keys must work, and new changes in either region must reach the other.
 func TestReleasedPair(t *testing.T) {
 	forReleasesWith(t, "pair", func(t *testing.T, release string) {
 		r := startReleased(t, filepath.Join(release, "pair"))
@@ -34,6 +34,9 @@ func TestReleasedPair(t *testing.T) {
 			r.decryptFiles(region)
 			r.exchangeTokens(region)
 			r.useSession(region, readWorkloadSession(t))
+			if hasPostQuantumKeys(release) {
+				r.usePostQuantumKeys(region)
+			}
 		}
 		r.changePair()
 	})
@@ -252,12 +255,13 @@ func (r *releasedRegions) useSession(region *devregion.Region, session client.Se
 func TestReleasedAgeRecipientAndIdentity(t *testing.T) {
 	forReleasesWith(t, "pair", func(t *testing.T, release string) {
 		for _, c := range []struct {
-			file, key string
-			decode    func(string) (string, []byte, error)
-			parse     func([]byte) (agefile.Parameters, error)
+			file, key     string
+			isPostQuantum bool
+			decode        func(string) (string, []byte, error)
+			parse         func([]byte) (agefile.Parameters, error)
 		}{
-			{"recipient", "alias/aes", plugin.ParseRecipient, agefile.ParseRecipient},
-			{"identity", "", plugin.ParseIdentity, agefile.ParseIdentity},
+			{"recipient", "alias/aes", hasPostQuantumKeys(release), plugin.ParseRecipient, agefile.ParseRecipient},
+			{"identity", "", false, plugin.ParseIdentity, agefile.ParseIdentity},
 		} {
 			text, err := os.ReadFile(filepath.Join(release, "pair", "files", c.file))
 			if err != nil {
@@ -272,6 +276,9 @@ func TestReleasedAgeRecipientAndIdentity(t *testing.T) {
 			if err != nil || got.Key != c.key || string(got.Context) != `{"db":"orders"}` {
 				t.Errorf("the %s has the key %q and the context %s, want %q and db=orders: %v",
 					c.file, got.Key, got.Context, c.key, err)
+			}
+			if got.PostQuantum != c.isPostQuantum {
+				t.Errorf("the %s has PostQuantum = %t, want %t", c.file, got.PostQuantum, c.isPostQuantum)
 			}
 		}
 	})

@@ -15,10 +15,10 @@ import (
 	"meridian/store/storetest/must"
 )
 
-// newSpec is a signing spec that the last release does not know.
+// newSpec is a signing spec that needs a feature level above the floor.
 const newSpec = "ML_DSA_65"
 
-// mixedLevels is a region at this build's feature level, and one that starts with the last release.
+// mixedLevels is a region at this build's feature level, and one at the floor that starts with the last release.
 type mixedLevels struct {
 	*operator
 	regions      *harness.Regions
@@ -37,6 +37,8 @@ func (c commandIn) dryRun() commandIn {
 
 // Each command that would offer a key to a region below its level is refused before any change: while that region runs
 // the last release, and while it runs this build at the old level. The command succeeds once the level is raised.
+//
+// -upgrade.from must name a build that creates its regions at the floor, as the section "upgrade" makes one.
 func TestKeyIsNotOfferedBelowItsLevel(t *testing.T) {
 	const key = "alias/new"
 	create := []string{"key", "create", "--spec", newSpec, "--alias", key}

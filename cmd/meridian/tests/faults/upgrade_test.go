@@ -22,8 +22,8 @@ import (
 
 var earlier = flag.String("upgrade.from", "", "the meridian binary of the release that a region is upgraded from")
 
-// No client call fails while a region under load is upgraded node by node from the last release, downgraded, upgraded
-// again, raised to this build's feature level, and given new members.
+// No client call fails while a region under load is upgraded node by node from the last release, raised to this
+// build's feature level, downgraded, upgraded again, and given new members.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel() // The gate runs it beside TestStoppedRegionStartsOnThisBuild, which mostly waits.
 	if *earlier == "" {
@@ -66,13 +66,13 @@ func upgradeThereAndBack(u *upgrade) {
 	u.awaitLevel(store.FloorLevel)
 	u.createUser()
 	u.replaceAll(harness.Binary)
+	u.raiseLevel() // The last release has this build's level, so the region can still be downgraded.
 	u.replaceAll(*earlier)
 	u.replaceAll(harness.Binary)
-	u.raiseLevel()
 	u.changeMembers()
 }
 
-// raiseLevel raises the region to this build's feature level, which ends the time in which it can be downgraded.
+// raiseLevel raises the region to this build's feature level.
 func (u *upgrade) raiseLevel() {
 	u.Helper()
 	if output, err := meridian(u.environment(u.region.nodes[0]), "cluster", "upgrade"); err != nil {
@@ -131,13 +131,14 @@ func (r *run) awaitLevel(want uint32) {
 	}
 }
 
-// startRelease creates the region with a release, and waits until it has the highest feature level of that release.
+// startRelease creates the region with a release, and waits until it has the floor's feature level, or the
+// highest one of an older release.
 func (r *run) startRelease(build string) {
 	r.Helper()
 	r.install(build, r.region.nodes...)
 	r.region.start(r.region.nodes...)
 	r.region.waitReady(r.region.nodes...)
-	r.awaitLevel(r.status(r.region.nodes[0]).BuildLevel)
+	r.awaitLevel(min(r.status(r.region.nodes[0]).BuildLevel, store.FloorLevel))
 }
 
 // replaceAll restarts each node with the given build, the leader last. The first node is kept down until it has fallen
