@@ -6,11 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/go-sql-driver/mysql"
 )
 
-const errorNoSuchTable = 1146
+const (
+	errorNoSuchTable = 1146
+	// maxLockedBytes is the size up to which a table is read although its writers have to wait for that.
+	maxLockedBytes = 16 << 20
+)
 
 func (m *mySQL) readCatalog(ctx context.Context, c *Coverage, named *layout) (tables []catalogTable, err error) {
 	c.Bytes = 0
@@ -23,9 +28,9 @@ func (m *mySQL) readCatalog(ctx context.Context, c *Coverage, named *layout) (ta
 		schemas = append(schemas, named.schema)
 	}
 	for _, schema := range schemas {
-		found, err := m.listTables(ctx, c, schema)
+		found, err := m.listSchema(ctx, c, schema)
 		if err == nil {
-			err = m.listColumns(ctx, schema, found)
+			err = m.addTableIDs(ctx, schema, found)
 		}
 		if err == nil {
 			found, err = m.noteDenials(ctx, schema, c.User, found)
@@ -38,21 +43,65 @@ func (m *mySQL) readCatalog(ctx context.Context, c *Coverage, named *layout) (ta
 	return tables, nil
 }
 
-// listTables returns the tables of a schema without their columns, and adds their size to c.
-func (m *mySQL) listTables(ctx context.Context, c *Coverage, schema string) (tables []catalogTable, _ error) {
+// listSchema returns the tables of a schema, and adds their size to c. The catalog has no snapshot, and shows no columns
+// for a table that is being dropped or renamed. So listSchema asks again before it calls such a table unreadable.
+func (m *mySQL) listSchema(ctx context.Context, c *Coverage, schema string) ([]catalogTable, error) {
+	const tries = 5
+	for try := 1; ; try++ {
+		tables, size, err := m.listTables(ctx, schema)
+		if err == nil {
+			err = m.listColumns(ctx, schema, tables)
+		}
+		if err != nil {
+			return nil, err
+		}
+		isComplete := true
+		for i, t := range tables {
+			if t.columns == nil || t.hidden == reasonUndescribed {
+				tables[i].hidden = reasonUndescribed
+				tables[i].from = ""
+				isComplete = false
+			}
+		}
+		if isComplete || try == tries {
+			c.Bytes += size
+			return tables, nil
+		}
+	}
+}
+
+const reasonUndescribed = "the server does not describe it to this user"
+
+// whyNotLocked returns why a table of an engine without transactions must not be read, or "" if it may be.
+func whyNotLocked(engine string, size sql.Null[int64]) string {
+	switch {
+	case engine == "":
+		return reasonUndescribed
+	case !slices.Contains([]string{"MyISAM", "Aria", "MEMORY"}, engine):
+		return fmt.Sprintf("its engine %s would lock out writers during the search", engine)
+	case !size.Valid || size.V > maxLockedBytes:
+		return fmt.Sprintf("its engine %s locks out writers during the search, and it is not known to have at most %d MiB",
+			engine, maxLockedBytes>>20)
+	}
+	return ""
+}
+
+// listTables returns the tables of a schema without their columns, and their size.
+func (m *mySQL) listTables(ctx context.Context, schema string) (tables []catalogTable, total int64, _ error) {
 	err := eachRow(ctx, m.pool, func(rows *sql.Rows) error {
 		var t catalogTable
 		var kind, engine string
-		var hasTransactions bool
-		var size int64
-		if err := rows.Scan(&t.schema, &t.name, &kind, &engine, &hasTransactions, &size); err != nil {
+		var size sql.Null[int64]
+		if err := rows.Scan(&t.schema, &t.name, &kind, &engine, &t.locksWriters, &size, &t.storage); err != nil {
 			return err
 		}
-		c.Bytes += size
+		total += size.V
+		if t.locksWriters {
+			t.hidden = whyNotLocked(engine, size)
+		}
 		t.quoted = quoteName(t.schema, mySQLQuote) + "." + quoteName(t.name, mySQLQuote)
 		switch {
-		case !hasTransactions:
-			t.hidden = fmt.Sprintf("its engine %s would lock out writers during the search", engine)
+		case t.hidden != "":
 		case kind == "SYSTEM VERSIONED":
 			t.from = t.quoted + " FOR SYSTEM_TIME ALL"
 		default:
@@ -61,10 +110,32 @@ func (m *mySQL) listTables(ctx context.Context, c *Coverage, schema string) (tab
 		tables = append(tables, t)
 		return nil
 	}, `
-SELECT table_schema, table_name, table_type, COALESCE(t.engine, ''), COALESCE(e.transactions, '') = 'YES', COALESCE(data_length, 0)
+SELECT table_schema, table_name, table_type, COALESCE(t.engine, ''), COALESCE(e.transactions, '') <> 'YES',
+	data_length, CONCAT_WS(' ', t.engine, create_time)
 FROM information_schema.tables AS t LEFT JOIN information_schema.engines AS e ON e.engine = t.engine
 WHERE table_schema = ? AND table_type IN ('BASE TABLE', 'SYSTEM VERSIONED') ORDER BY table_name`, schema)
-	return tables, err
+	return tables, total, err
+}
+
+// addTableIDs adds InnoDB's ids to the storage of the tables. Unlike the time of creation, they also show that a
+// partition was exchanged. It adds nothing if the user lacks the privilege PROCESS, or if the server is too old.
+func (m *mySQL) addTableIDs(ctx context.Context, schema string, tables []catalogTable) error {
+	ids := map[string]string{}
+	err := eachRow(ctx, m.pool, func(rows *sql.Rows) error {
+		var path, id string
+		err := rows.Scan(&path, &id)
+		path, _, _ = strings.Cut(path, "#") // the rest names a partition
+		ids[path] += " " + id
+		return err
+	}, `SELECT name, table_id FROM /*!80000 information_schema.innodb_tables */
+/*M! information_schema.innodb_sys_tables */ ORDER BY name`)
+	if class := m.classify(err); err != nil && class != classDenied && class != classUnknown {
+		return err
+	}
+	for i, t := range tables {
+		tables[i].storage += ids[schema+"/"+t.name]
+	}
+	return nil
 }
 
 // listColumns adds the columns to the tables. It includes invisible ones.
@@ -77,7 +148,7 @@ func (m *mySQL) listColumns(ctx context.Context, schema string, tables []catalog
 		var table string
 		var c catalogColumn
 		var isBinary bool
-		if err := rows.Scan(&table, &c.name, &c.isKey, &c.isShort, &isBinary); err != nil {
+		if err := rows.Scan(&table, &c.name, &c.isKey, &c.isShort, &isBinary, &c.isNumber); err != nil {
 			return err
 		}
 		c.value = quoteName(c.name, mySQLQuote)
@@ -91,7 +162,8 @@ func (m *mySQL) listColumns(ctx context.Context, schema string, tables []catalog
 		return nil
 	}, `
 SELECT table_name, column_name, column_key = 'PRI' AND COALESCE(generation_expression, '') <> 'ROW END',
-	data_type <> 'json' AND COALESCE(character_maximum_length, 0) < ?, data_type IN ('binary', 'varbinary')
+	data_type <> 'json' AND COALESCE(character_maximum_length, 0) < ?, data_type IN ('binary', 'varbinary'),
+	numeric_precision IS NOT NULL
 FROM information_schema.columns WHERE table_schema = ? ORDER BY ordinal_position`, minValueBytes, schema)
 }
 
@@ -129,41 +201,4 @@ func (m *mySQL) noteDenials(ctx context.Context, schema, user string, tables []c
 		schema: schema, name: "*", grant: grant,
 		hidden: "the server lists only the tables and columns that this user may access",
 	}), nil
-}
-
-// mySQLSearchSettings lifts the time limits, and makes the server send each value as it is stored. A conversion between
-// character sets would garble a raw ciphertext in a text column.
-var mySQLSearchSettings = fmt.Sprintf(
-	"SET SESSION character_set_results = binary, lock_wait_timeout = %[1]d, net_write_timeout = %[1]d "+
-		"/*M!100101 , max_statement_time = 0 */ /*!50708 , max_execution_time = 0 */", int(outageTimeout.Seconds()),
-)
-
-// scan uses READ COMMITTED, because the server's default may be SERIALIZABLE, in which a SELECT locks its rows.
-func (m *mySQL) scan(ctx context.Context, t *SearchedTable, do func([][]byte) error) error {
-	tx, err := m.pool.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted, ReadOnly: true})
-	if err != nil {
-		return err
-	}
-	defer func() { _ = tx.Rollback() }() // it has only read, and the connection is dropped if this fails
-	if _, err := tx.ExecContext(ctx, mySQLSearchSettings); err != nil {
-		return err
-	}
-	var values [][]byte
-	var into []any
-	return eachRow(ctx, tx, func(rows *sql.Rows) error {
-		if into == nil {
-			names, err := rows.Columns()
-			if err != nil {
-				return err
-			}
-			values = make([][]byte, len(names))
-			for i := range values {
-				into = append(into, (*sql.RawBytes)(&values[i]))
-			}
-		}
-		if err := rows.Scan(into...); err != nil {
-			return err
-		}
-		return do(values)
-	}, t.query)
 }

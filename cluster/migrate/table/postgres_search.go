@@ -1,12 +1,9 @@
 package table
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
-
-	"github.com/jackc/pgx/v5"
 )
 
 // postgresCatalog lists the columns of all tables. Only fixed-length types, numbers, addresses and small varchars are
@@ -15,10 +12,16 @@ import (
 // A partition is read through its root, because a grant on the root does not extend to it. It is listed by itself only
 // if it is foreign, if it is being detached, or if the user may read more of it than of the root. The latter includes a
 // root whose statement can fail at another partition: a foreign one, or an unlogged one on a replica.
+//
+// The storage of a root is that of all its partitions. Nothing here takes a table's lock, as pg_partition_tree would.
 const postgresCatalog = `
+WITH partitions AS MATERIALIZED (
+	SELECT pg_partition_root(oid) AS root, md5(string_agg(oid || ':' || relfilenode, ',' ORDER BY oid)) AS storage
+	FROM pg_class WHERE relispartition AND relkind = 'r' GROUP BY 1)
 SELECT n.nspname, c.relname, format('%I.%I', n.nspname, c.relname), c.oid::regclass::text, c.relkind::text,
+	concat(c.oid, ':', c.relfilenode, ':', partitions.storage),
 	row_security_active(c.oid), CASE WHEN NOT has_schema_privilege(n.oid, 'USAGE') THEN quote_ident(n.nspname) ELSE '' END,
-	a.attname, t.typsend = 'byteasend'::regproc,
+	a.attname, t.typsend = 'byteasend'::regproc, t.typcategory = 'N',
 	NOT c.relispartition AND EXISTS (SELECT FROM pg_constraint WHERE conrelid = c.oid AND contype = 'p' AND a.attnum = ANY (conkey)),
 	COALESCE(e.typlen, t.typlen) BETWEEN 1 AND $1::int - 1 OR t.typcategory IN ('N', 'I')
 		OR t.oid IN ('varchar'::regtype, 'bpchar'::regtype) AND a.atttypmod - 4 BETWEEN 1 AND $1::int - 1,
@@ -26,6 +29,7 @@ SELECT n.nspname, c.relname, format('%I.%I', n.nspname, c.relname), c.oid::regcl
 FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace JOIN pg_attribute AS a ON a.attrelid = c.oid
 	JOIN pg_type AS t ON t.oid = a.atttypid LEFT JOIN pg_type AS e ON e.oid = t.typelem AND t.typcategory = 'A'
 	LEFT JOIN pg_class AS root ON c.relispartition AND root.oid = pg_partition_root(c.oid)
+	LEFT JOIN partitions ON partitions.root = c.oid
 WHERE CASE
 	WHEN c.relkind NOT IN ('r', 'p', 'm', 'f') OR a.attnum < 1 OR a.attisdropped OR NOT c.relispopulated
 		OR c.relpersistence = 't' OR n.nspname IN ('pg_catalog', 'information_schema') THEN FALSE
@@ -39,10 +43,10 @@ WHERE CASE
 ORDER BY 1, 2, a.attnum`
 
 func (p *postgres) readCatalog(ctx context.Context, c *Coverage, _ *layout) (tables []catalogTable, _ error) {
-	var hasLargeObjects, isUTF8 bool
+	var isUTF8 bool
 	err := p.pool.QueryRowContext(
-		ctx, "SELECT quote_ident(current_user), EXISTS (SELECT FROM pg_largeobject_metadata), getdatabaseencoding() = 'UTF8'",
-	).Scan(&c.User, &hasLargeObjects, &isUTF8)
+		ctx, "SELECT quote_ident(current_user), getdatabaseencoding() = 'UTF8'",
+	).Scan(&c.User, &isUTF8)
 	if err != nil {
 		return nil, err
 	}
@@ -54,8 +58,8 @@ func (p *postgres) readCatalog(ctx context.Context, c *Coverage, _ *layout) (tab
 		var column catalogColumn
 		var kind, deniedSchema string
 		var hidesRows, isBinary, mayRead bool
-		err := rows.Scan(&t.schema, &t.name, &t.quoted, &t.alias, &kind, &hidesRows, &deniedSchema,
-			&column.name, &isBinary, &column.isKey, &column.isShort, &mayRead)
+		err := rows.Scan(&t.schema, &t.name, &t.quoted, &t.alias, &kind, &t.storage, &hidesRows, &deniedSchema,
+			&column.name, &isBinary, &column.isNumber, &column.isKey, &column.isShort, &mayRead)
 		if err != nil {
 			return err
 		}
@@ -76,17 +80,55 @@ func (p *postgres) readCatalog(ctx context.Context, c *Coverage, _ *layout) (tab
 		last.columns = append(last.columns, column)
 		return nil
 	}, postgresCatalog, minValueBytes)
-	if hasLargeObjects {
-		tables = append(tables, catalogTable{
-			schema: "pg_catalog", name: "pg_largeobject", hidden: "large objects are not searched",
-		})
+	if err != nil {
+		return nil, err
 	}
-	return tables, err
+	objects, err := p.listLargeObjects(ctx, c.User)
+	return append(tables, objects...), err
+}
+
+// mayReadLargeObject is the condition that the user may read the large object m. Only version 18 has a function for it.
+const mayReadLargeObject = `(current_setting('lo_compat_privileges')::boolean OR EXISTS (
+	SELECT FROM aclexplode(COALESCE(m.lomacl, acldefault('L', m.lomowner)))
+	WHERE privilege_type = 'SELECT' AND (grantee = 0 OR pg_has_role(grantee, 'USAGE'))))`
+
+// listLargeObjects returns a table with a row for each large object, if there are any.
+func (p *postgres) listLargeObjects(ctx context.Context, user string) ([]catalogTable, error) {
+	var mayReadPages bool
+	var all, readable int64
+	err := p.pool.QueryRowContext(ctx, "SELECT has_table_privilege('pg_catalog.pg_largeobject', 'SELECT'), count(*), "+
+		"count(*) FILTER (WHERE "+mayReadLargeObject+") FROM pg_largeobject_metadata AS m").Scan(&mayReadPages, &all, &readable)
+	if err != nil || all == 0 {
+		return nil, err
+	}
+	t := catalogTable{
+		schema: "pg_catalog", name: "pg_largeobject", quoted: "pg_catalog.pg_largeobject", isLargeObjects: true,
+		from:  "pg_largeobject_metadata AS m",
+		grant: "GRANT SELECT ON pg_catalog.pg_largeobject TO " + user + ";",
+		columns: []catalogColumn{
+			{name: "loid", text: "m.oid::text", isKey: true, isShort: true, isNumber: true},
+			{name: "data", value: "(SELECT string_agg(data, '' ORDER BY pageno) FROM pg_largeobject WHERE loid = m.oid)"},
+		},
+	}
+	if mayReadPages { // as pg_read_all_data allows, which does not extend to lo_get
+		return []catalogTable{t}, nil
+	}
+	t.columns[1].value = "lo_get(m.oid)"
+	t.from += " WHERE " + mayReadLargeObject
+	if readable < all {
+		t.hidden = fmt.Sprintf("this user may not read %d of the %d large objects", all-readable, all)
+	}
+	if readable == 0 {
+		t.from = ""
+	}
+	return []catalogTable{t}, nil
 }
 
 // describePostgres says how a table is read. kind is its relkind, and deniedSchema its schema if the user may not use it.
 func (t *catalogTable) describePostgres(kind string, hidesRows bool, deniedSchema, user string) {
 	t.isView = kind == "m"
+	t.isPartitioned = kind == "p"
+	t.isVerifiedByScan = true
 	t.grant = fmt.Sprintf("GRANT SELECT ON %s TO %s;", t.quoted, user)
 	if deniedSchema != "" {
 		t.grant = fmt.Sprintf("GRANT USAGE ON SCHEMA %s TO %s; %s", deniedSchema, user, t.grant)
@@ -102,39 +144,4 @@ func (t *catalogTable) describePostgres(kind string, hidesRows bool, deniedSchem
 	default: // a table that inherits from it is listed by itself, and may have more columns
 		t.from = "ONLY " + t.quoted
 	}
-}
-
-// postgresSearchSettings lifts the time limits. Arrays and records show their bytes as bytea_output says. With
-// row_security, a policy hides only some rows, instead of failing the statement.
-var postgresSearchSettings = fmt.Sprintf(`
-SELECT set_config(name, value, true) FROM pg_settings JOIN (VALUES
-	('statement_timeout', '0'), ('transaction_timeout', '0'), ('idle_in_transaction_session_timeout', '0'),
-	('lock_timeout', '%d'), ('bytea_output', 'hex'), ('row_security', 'on')) AS ours (name, value) USING (name)`,
-	outageTimeout.Milliseconds())
-
-// scan uses READ COMMITTED, because PostgreSQL shows a table as empty to a snapshot that is older than a rewrite. It
-// takes the values from the protocol in binary format, which copies and decodes nothing.
-func (p *postgres) scan(ctx context.Context, t *SearchedTable, do func([][]byte) error) error {
-	return p.withConn(ctx, func(conn *pgx.Conn) error {
-		options := pgx.TxOptions{IsoLevel: pgx.ReadCommitted, AccessMode: pgx.ReadOnly}
-		return pgx.BeginTxFunc(ctx, conn, options, func(tx pgx.Tx) error {
-			_, err := tx.Exec(ctx, postgresSearchSettings)
-			if err != nil {
-				return err
-			}
-			rows := conn.PgConn().ExecParams(ctx, t.query, nil, nil, nil, []int16{pgx.BinaryFormatCode})
-			for err == nil && rows.NextRow() {
-				err = do(rows.Values())
-			}
-			if _, closeErr := rows.Close(); err != nil || closeErr != nil {
-				return cmp.Or(err, closeErr)
-			}
-			var hidden bool // the statement's lock has kept this from changing
-			err = tx.QueryRow(ctx, "SELECT row_security_active($1::text)", t.quoted).Scan(&hidden)
-			if err == nil && hidden {
-				return errRowSecurity
-			}
-			return err
-		})
-	})
 }

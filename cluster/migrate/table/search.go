@@ -1,8 +1,8 @@
 package table
 
 import (
-	"bytes"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,14 +14,19 @@ import (
 // minValueBytes is the length of the shortest value that can hold a ciphertext.
 var minValueBytes = crypto.BlobBytes("a", 0)
 
-// Search reads every column of a database that could hold a ciphertext. It reads each table in one statement, because
-// pages by position would miss a row that an update moves. It uses one connection, and writes nothing.
+// Search reads every column of a database that could hold a ciphertext. It reads all tables in one snapshot, so it sees
+// a row that moves between them, and each table in one statement. It writes nothing. A second connection, if it gets
+// one, checks whether the search holds up the application.
 type Search struct {
 	Coverage
 	// OnProgress, if not nil, is called after about each MiB, with the table that is being read.
 	OnProgress func(table int)
 
-	db *sqlDatabase
+	db      *sqlDatabase
+	exclude []string
+	named   *layout // the table that the caller has named, or nil
+	// skipped is the column of named that the caller reads itself, or "".
+	skipped string
 }
 
 // Coverage says which parts of a database a [Search] reads.
@@ -46,8 +51,13 @@ type SearchedTable struct {
 	Spec   Spec `json:"-"` // Table and, if the table has a primary key that the user may read, Key
 	IsView bool `json:"-"` // a materialized view, which no run can write
 
-	quoted string
-	query  string // selects Columns, and then the key
+	IsLargeObjects bool `json:"-"` // PostgreSQL's large objects, each as one row
+
+	listed  catalogTable
+	query   string          // selects Columns, and then key
+	key     []catalogColumn // empty if the rows have only numbers
+	isRead  bool            // the server has sent all rows, or has refused to
+	refusal *HiddenPlace    // why the server has refused
 }
 
 // HiddenPlace is a table or column that a search cannot read, or only in part.
@@ -60,8 +70,17 @@ type HiddenPlace struct {
 }
 
 const (
-	reasonDenied      = "this user may not read it"
-	reasonRowSecurity = "row-level security hides rows from this user, who lacks BYPASSRLS"
+	// maxListings is how often a search lists the tables again, to read those that have appeared or changed.
+	maxListings = 3
+	// maxYields is how often a search starts to read a table, and then releases it for a change of its schema.
+	maxYields = 3
+)
+
+var (
+	// errChanged means that a table's name no longer leads to the rows that it had in the snapshot.
+	errChanged = errors.New("the table was dropped, renamed, emptied or rewritten")
+	// errYielded means that the search has released a table, and with it the snapshot.
+	errYielded = errors.New("a change of its schema was waiting for the search, and held up the application's queries")
 )
 
 // searcher is the part of a dialect that reads a whole database.
@@ -69,183 +88,164 @@ type searcher interface {
 	// readCatalog lists the tables that store rows, and sets the user and the size. MySQL also lists the schema of named,
 	// which may be nil.
 	readCatalog(ctx context.Context, c *Coverage, named *layout) ([]catalogTable, error)
-	// scan runs a table's query without a time limit. The values are valid only during the call of do.
+	// beginSearch starts a read-only transaction on conn. With isSnapshot, all its scans see one state of the database.
+	// Otherwise each sees the latest.
+	beginSearch(ctx context.Context, conn *sql.Conn, isSnapshot bool) (searchTx, error)
+}
+
+// searchTx is the transaction of a search. It ends with its connection.
+type searchTx interface {
+	// scan runs a table's query without a time limit, and then unlocks the table. The values are valid only during the
+	// call of do. If ctx ends, scan closes the connection. It returns errChanged if the snapshot cannot show the table.
 	scan(ctx context.Context, t *SearchedTable, do func(values [][]byte) error) error
-}
-
-// catalogTable is a table as the catalog describes it.
-type catalogTable struct {
-	schema, name string
-	quoted       string // like layout.name
-	alias        string // like layout.children
-	from         string // the SQL that selects all its own rows; empty if it is not to be read
-	isView       bool
-	hidden       string // why some or all rows cannot be read
-	grant        string // the SQL that allows reading all its columns
-	columns      []catalogColumn
-}
-
-type catalogColumn struct {
-	name                     string
-	value, text              string // the SQL for its bytes, and for its part of a row's name
-	isKey, isShort, isDenied bool
+	// blocksOthers reports whether a change of a schema has been waiting for a scan for about a second. It uses a
+	// connection of its own, and may be called during a scan.
+	blocksOthers(ctx context.Context) (bool, error)
 }
 
 // OpenSearch connects and lists the places to read. It leaves out the tables and columns that match a pattern of
-// exclude, and returns [ErrPattern] if a pattern matches none. If named is not nil and has no condition, it also
-// leaves out the ciphertext column of that table, which the caller reads itself.
+// exclude, and returns [ErrPattern] if a pattern matches none. If named is not nil and has no condition, the search
+// also leaves out the ciphertext column of that table, which the caller reads itself, unless it has to start again.
 func OpenSearch(ctx context.Context, source *Source, exclude []string, named *Table) (*Search, error) {
-	db, err := newSQLDatabase(source.withoutReadTimeout(), Spec{})
+	db, err := newSQLDatabase(source.forSearch(), Spec{})
 	if err != nil {
 		return nil, err
 	}
-	var namedLayout *layout
+	db.limitConnections(2)
+	s := &Search{db: db, exclude: exclude, Coverage: Coverage{Database: source.String()}}
 	if named != nil {
-		namedLayout = &named.layout
+		s.named = &named.layout
+		if named.spec.Where == "" {
+			s.skipped = named.spec.Blob
+		}
 	}
-	s := &Search{db: db, Coverage: Coverage{Database: source.String()}}
-	tables, err := retry(ctx, db, retryPolicy{timeout: openTimeout}, func(ctx context.Context) ([]catalogTable, error) {
-		return db.readCatalog(ctx, &s.Coverage, namedLayout)
-	})
-	if err != nil {
-		db.close()
-		return nil, wrapError(db, "listing the tables", err)
+	tables, err := s.list(ctx)
+	if err == nil {
+		err = checkPatterns(exclude, tables)
 	}
-	excluded, err := matchPatterns(exclude, tables)
 	if err != nil {
 		db.close()
 		return nil, err
-	}
-	for _, t := range tables {
-		s.addTable(t, excluded, named)
 	}
 	return s, nil
 }
 
-// addTable divides a table's columns into those that are read, excluded and hidden.
-func (s *Search) addTable(t catalogTable, excluded map[string]bool, named *Table) {
-	name := t.schema + "." + t.name
-	if excluded[name] {
-		s.Excluded = append(s.Excluded, name)
-		return
-	}
-	isNamed := named != nil && named.spec.Where == "" &&
-		(t.quoted == named.layout.name || slices.Contains(named.layout.children, t.alias))
-	searched := &SearchedTable{Name: name, IsView: t.isView, quoted: t.quoted}
-	var values, denied []string
-	for _, c := range t.columns {
-		switch place := name + "." + c.name; {
-		case isNamed && c.name == named.spec.Blob, c.isShort:
-		case excluded[place]:
-			s.Excluded = append(s.Excluded, place)
-		case c.isDenied:
-			denied = append(denied, place)
-		default:
-			searched.Columns = append(searched.Columns, c.name)
-			values = append(values, c.value)
-		}
-	}
-	if t.hidden != "" && (len(values)+len(denied) > 0 || t.columns == nil) {
-		hidden := HiddenPlace{Name: name, Reason: t.hidden}
-		if t.columns == nil {
-			hidden.Grant = t.grant
-		}
-		if t.from == "" && t.name != "*" {
-			hidden.Exclude = literalPattern(name)
-		}
-		s.Hidden = append(s.Hidden, hidden)
-	}
-	if t.from == "" {
-		return
-	}
-	if len(denied) > 0 && !slices.ContainsFunc(t.columns, func(c catalogColumn) bool { return !c.isDenied }) {
-		denied = []string{name}
-	}
-	for _, place := range denied {
-		s.Hidden = append(s.Hidden, HiddenPlace{Name: place, Reason: reasonDenied, Grant: t.grant, Exclude: literalPattern(place)})
-	}
-	if len(values) == 0 {
-		return
-	}
-	key, texts := t.key()
-	quote := s.db.syntax().quote
-	searched.Spec = Spec{Table: spellName(t.schema, quote) + "." + spellName(t.name, quote), Key: strings.Join(key, ",")}
-	searched.query = "SELECT " + strings.Join(append(values, texts...), ", ") + " FROM " + t.from
-	s.Tables = append(s.Tables, searched)
-}
-
-// key returns the names and the SQL of the primary key's columns, or nothing unless the user may read them all.
-func (t catalogTable) key() (names, texts []string) {
-	for _, c := range t.columns {
-		if c.isKey && c.isDenied {
-			return nil, nil
-		}
-		if c.isKey {
-			names = append(names, c.name)
-			texts = append(texts, c.text)
-		}
-	}
-	return names, texts
-}
-
 // Visitor receives a value that is long enough for a ciphertext. The value and rowName are valid only during the call.
-type Visitor func(t *SearchedTable, column int, value []byte, rowName func() string) error
+// A table can be read more than once. Each read has its own t, with the same name.
+type Visitor func(t *SearchedTable, column int, value []byte, rowName func() RowName) error
 
 // Run reads all tables. A table that the server refuses to read becomes a hidden place. An outage, a lock or a canceled
 // statement is an error instead, because another attempt may read that table.
+//
+// If a table has changed before it was read, its rows may have gone to any other, so Run starts again, but only once.
+// It also starts again after it has yielded a table, because only closing the connection releases a lock at once, and
+// that ends the snapshot.
 func (s *Search) Run(ctx context.Context, visit Visitor) error {
+	yields := map[string]int{} // by table
+	for isRepeat := false; ; {
+		err := s.searchAll(ctx, visit, isRepeat)
+		switch stopped, ok := errors.AsType[*Error](err); {
+		case ok && errors.Is(err, errYielded):
+			yields[stopped.Op]++
+			if yields[stopped.Op] == maxYields {
+				return fmt.Errorf("%w, in each of %d tries. Repeat the command when the schema has stopped changing, "+
+					"or search a copy of the database", err, maxYields)
+			}
+		case err == nil && len(s.Changed) > 0 && !isRepeat:
+			isRepeat = true
+		default:
+			return err
+		}
+		s.Changed = nil
+		s.skipped = "" // the rows may have gone there too
+		if _, err := s.list(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// searchAll reads the listed tables, and then those that further listings show as new or different. Unless isRepeat, it
+// ends as soon as Changed has a table.
+func (s *Search) searchAll(ctx context.Context, visit Visitor, isRepeat bool) error {
+	read := map[string]*SearchedTable{} // the last complete read of each table
+	for listing := 1; listing <= maxListings; listing++ {
+		// The last attempt does without a snapshot, which cannot show a table that is rewritten again and again.
+		if err := s.readTables(ctx, visit, listing < maxListings); err != nil {
+			return err
+		}
+		if err := s.listAgain(ctx, read); err != nil {
+			return err
+		}
+		isComplete := !slices.ContainsFunc(s.Tables, func(t *SearchedTable) bool { return !t.isRead })
+		if isComplete || len(s.Changed) > 0 && !isRepeat {
+			return nil
+		}
+	}
+	var unread []string
+	for _, t := range s.Tables {
+		switch old := read[t.listed.quoted]; {
+		case t.isRead:
+		case old != nil && old.refusal == nil: // such as a scratch table that is emptied every few seconds
+			t.Rows = old.Rows
+			s.noteChanged(t.Name)
+		case old != nil || !slices.Contains(s.Changed, t.Name):
+			unread = append(unread, t.Name)
+		}
+	}
+	if len(unread) == 0 {
+		return nil
+	}
+	return &Error{Op: "searching " + s.Database, Transient: true, err: fmt.Errorf(
+		"tables kept appearing, and after %d further listings these are still unread: %s. Repeat the command when "+
+			"the schema has stopped changing, search a copy of the database, or exclude tables that hold no ciphertext",
+		maxListings, strings.Join(unread, ", "),
+	)}
+}
+
+// listAgain adds the tables that have been read to read, and lists the tables. Those that are still the same stay read.
+func (s *Search) listAgain(ctx context.Context, read map[string]*SearchedTable) error {
+	for _, t := range s.Tables {
+		if t.isRead {
+			read[t.listed.quoted] = t
+		}
+	}
+	wasHidden := s.Hidden
+	if _, err := s.list(ctx); err != nil {
+		return err
+	}
 	for i, t := range s.Tables {
-		err := s.searchTable(ctx, i, visit)
-		if err == nil {
-			continue
+		switch old := read[t.listed.quoted]; {
+		case old == nil:
+		case old.listed.storage == t.listed.storage && old.query == t.query:
+			s.Tables[i] = old
+			s.noteRefusal(old)
+		case old.listed.storage != t.listed.storage && !t.listed.isVerifiedByScan: // that may have preceded the read
+			s.noteChanged(t.Name)
 		}
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if class := s.db.classify(err); class.isTransient() || class == classFatal {
-			return &Error{Op: "searching " + t.Name, Transient: class.isTransient(), err: err}
-		}
-		hidden := HiddenPlace{Name: t.Name, Reason: err.Error()}
-		if errors.Is(err, errRowSecurity) {
-			hidden.Reason = reasonRowSecurity
-		}
-		if !slices.Contains(s.Hidden, hidden) {
-			s.Hidden = append(s.Hidden, hidden)
+	}
+	isHidden := map[string]bool{}
+	for _, h := range s.Hidden {
+		isHidden[h.Name] = true
+	}
+	for _, h := range wasHidden {
+		if !isHidden[h.Name] { // it may be gone, without having been read
+			s.noteChanged(h.Name)
 		}
 	}
 	return nil
 }
 
-func (s *Search) searchTable(ctx context.Context, index int, visit Visitor) error {
-	const progressBytes = 1 << 20
-	t := s.Tables[index]
-	var key [][]byte
-	rowName := func() string {
-		if len(key) == 0 {
-			return fmt.Sprint("row ", t.Rows)
-		}
-		return string(bytes.Join(key, []byte(",")))
+func (s *Search) noteChanged(name string) {
+	if !slices.Contains(s.Changed, name) {
+		s.Changed = append(s.Changed, name)
 	}
-	unreported := progressBytes
-	return s.db.scan(ctx, t, func(values [][]byte) error {
-		t.Rows++
-		key = values[len(t.Columns):]
-		for i, value := range values[:len(t.Columns)] {
-			unreported += len(value) + 1
-			if len(value) < minValueBytes {
-				continue
-			}
-			if err := visit(t, i, value, rowName); err != nil {
-				return err
-			}
-		}
-		if unreported >= progressBytes && s.OnProgress != nil {
-			unreported = 0
-			s.OnProgress(index)
-		}
-		return nil
-	})
 }
 
-// Close closes the connection.
+func (s *Search) noteRefusal(t *SearchedTable) {
+	if t.refusal != nil && !slices.Contains(s.Hidden, *t.refusal) {
+		s.Hidden = append(s.Hidden, *t.refusal)
+	}
+}
+
+// Close closes the connections.
 func (s *Search) Close() { s.db.close() }

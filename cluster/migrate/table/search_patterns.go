@@ -12,18 +12,28 @@ var ErrPattern = errors.New("cannot exclude")
 
 // matchPatterns returns the names of the tables and columns that match any of the patterns. A name has the form
 // SCHEMA.TABLE or SCHEMA.TABLE.COLUMN. A pattern that matches no such name is tried on the names without their schema.
-func matchPatterns(patterns []string, tables []catalogTable) (map[string]bool, error) {
+func matchPatterns(patterns []string, tables []catalogTable) map[string]bool {
 	matched := map[string]bool{}
 	for _, pattern := range patterns {
-		if _, err := path.Match(pattern, ""); err != nil {
-			return nil, fmt.Errorf("%w %q: %w", ErrPattern, pattern, err)
+		if !addMatches(matched, pattern, tables, true) {
+			addMatches(matched, pattern, tables, false)
 		}
-		if !addMatches(matched, pattern, tables, true) && !addMatches(matched, pattern, tables, false) && pattern != "*" {
-			return nil, fmt.Errorf("%w %q: it matches no table and no column. Names have the form SCHEMA.TABLE or "+
+	}
+	return matched
+}
+
+// checkPatterns returns [ErrPattern] if a pattern is malformed or matches nothing.
+func checkPatterns(patterns []string, tables []catalogTable) error {
+	for _, pattern := range patterns {
+		if _, err := path.Match(pattern, ""); err != nil {
+			return fmt.Errorf("%w %q: %w", ErrPattern, pattern, err)
+		}
+		if pattern != "*" && len(matchPatterns([]string{pattern}, tables)) == 0 {
+			return fmt.Errorf("%w %q: it matches no table and no column. Names have the form SCHEMA.TABLE or "+
 				"SCHEMA.TABLE.COLUMN, and are case-sensitive. A partition counts as a part of its table", ErrPattern, pattern)
 		}
 	}
-	return matched, nil
+	return nil
 }
 
 // addMatches adds the full names of the places that match a pattern, and reports whether there are any.

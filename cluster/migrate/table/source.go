@@ -301,13 +301,14 @@ func (s *Source) server() string {
 // GoString keeps %#v from printing the password.
 func (s *Source) GoString() string { return s.String() }
 
-// withoutReadTimeout returns the configuration for statements that may take hours.
-func (s *Source) withoutReadTimeout() *Source {
+// forSearch returns the configuration for a [Search], whose statements may take hours.
+func (s *Source) forSearch() *Source {
 	if s.mysql == nil {
 		return s
 	}
 	cfg := s.mysql.Clone()
 	cfg.ReadTimeout = 0
+	maps.Copy(cfg.Params, mySQLSearchParams)
 	return &Source{mysql: cfg}
 }
 

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
+	"meridian/cluster/migrate/census"
 	"meridian/cluster/migrate/table"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -44,7 +44,7 @@ func (f *tableFlags) checkWholeDatabase() error {
 // searchDatabase adds the ciphertexts of all columns to the census, except the column of named, which may be nil.
 // With needsAll, it reads nothing if the catalog already shows that a place cannot be read.
 func (f *tableFlags) searchDatabase(
-	ctx context.Context, p *cliout.Printer, census *censusView, named *table.Table, needsAll bool,
+	ctx context.Context, p *cliout.Printer, view *censusView, named *table.Table, needsAll bool,
 ) error {
 	source, err := f.parseSource()
 	if err != nil {
@@ -58,54 +58,69 @@ func (f *tableFlags) searchDatabase(
 		return tableError(err)
 	}
 	defer search.Close()
-	census.Database = &databaseView{}
+	view.Database = &databaseView{}
 	if needsAll && len(search.Hidden) > 0 {
 		search.Tables = nil
-	} else {
-		p.Warn("Searching %s: %s in %s. A change of a table's schema must wait while that table is read.",
-			search.Database, formatSize(search.Bytes), formatTables(len(search.Tables)))
+		view.Database.Coverage = search.Coverage
+		return nil
 	}
+	p.Warn("Searching %s: %s in %s. Meanwhile the server keeps old row versions.",
+		search.Database, formatSize(search.Bytes), formatTables(len(search.Tables)))
 	stop := showSearchProgress(p, search)
-	err = search.Run(ctx, f.newVisitor(ctx, census))
+	visit, finish := f.newVisitor(ctx, view)
+	err = search.Run(ctx, visit)
 	stop()
-	census.Database.Coverage = search.Coverage
+	finish()
+	view.Database.Coverage = search.Coverage
 	return tableError(err)
 }
 
-// newVisitor returns a visitor that counts the ciphertexts of each value, and lists the columns that have any.
-func (f *tableFlags) newVisitor(ctx context.Context, census *censusView) table.Visitor {
+// newVisitor returns a visitor that counts the ciphertexts of each value, and lists the columns that have any. Call
+// finish after the search.
+func (f *tableFlags) newVisitor(ctx context.Context, view *censusView) (visit table.Visitor, finish func()) {
 	var current *table.SearchedTable
 	var names []string // of the current table's columns
-	found := &census.Database.Found
-	return func(t *table.SearchedTable, column int, value []byte, rowName func() string) error {
+	var blobs []int64  // in each of them
+	reads := map[string]*census.TableReads{}
+	foundAt := map[string]int{}
+	found := &view.Database.Found
+	endRead := func() {}
+	finish = func() {
+		endRead()
+		for i, name := range names {
+			if at, ok := foundAt[name]; ok {
+				(*found)[at].Blobs = max((*found)[at].Blobs, blobs[i])
+			} else if blobs[i] > 0 {
+				foundAt[name] = len(*found)
+				*found = append(*found, foundColumn{name, blobs[i], f.planCommand(current, current.Columns[i])})
+			}
+		}
+	}
+	return func(t *table.SearchedTable, column int, value []byte, rowName func() table.RowName) error {
 		if t != current {
+			finish()
 			current = t
 			names = names[:0]
 			for _, name := range t.Columns {
 				names = append(names, t.Name+"."+name)
 			}
+			blobs = make([]int64, len(names))
+			reads[t.Name] = cmp.Or(reads[t.Name], new(census.TableReads))
+			endRead = view.BeginRead(reads[t.Name])
 		}
-		blobs, err := census.AddValue(ctx, names[column], value, func() table.RowName {
-			return table.RowName{Whole: rowName(), Short: rowName()}
-		})
-		if blobs == 0 {
-			return err
-		}
-		for i, c := range slices.Backward(*found) {
-			if c.Column == names[column] {
-				(*found)[i].Blobs += blobs
-				return err
-			}
-		}
-		*found = append(*found, foundColumn{names[column], blobs, f.planCommand(t, t.Columns[column])})
+		n, err := view.AddValue(ctx, names[column], value, rowName)
+		blobs[column] += n
 		return err
-	}
+	}, finish
 }
 
 // planCommand returns the command that plans the move of a column, without the regions and the encryption context.
 func (f *tableFlags) planCommand(t *table.SearchedTable, column string) string {
 	if t.IsView {
 		return "# " + t.Name + " is a materialized view: refresh it after its tables have moved"
+	}
+	if t.IsLargeObjects {
+		return "# " + t.Name + " holds the large objects, which only the application can move"
 	}
 	command := shellWords(
 		"meridian", "migrate", "plan", "--db", f.db, "--table", t.Spec.Table, "--key", cmp.Or(t.Spec.Key, "COLUMNS"),

@@ -1,0 +1,157 @@
+package table
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/go-sql-driver/mysql"
+)
+
+const (
+	errorNoColumn     = 1054
+	errorLockTimeout  = 1205
+	errorValueTooLong = 1301 // a warning, which names max_allowed_packet
+	errorTableChanged = 1412 // the table is newer than the snapshot
+)
+
+// mySQLSearchParams are the session variables of all connections of a search. MySQL would report sizes that are a day
+// old. The server's sql_mode may change what the catalog's queries mean, and its max_join_size may reject them.
+var mySQLSearchParams = map[string]string{
+	"sql_big_selects": "1 /*!80003 , information_schema_stats_expiry = 0 */",
+	"sql_mode":        "'NO_ENGINE_SUBSTITUTION'",
+}
+
+// mySQLSearchSettings lifts the limits on a statement's time, but has the server end a client that has stalled. It also
+// makes the server send each value as it is stored. A conversion between character sets would garble a raw ciphertext in
+// a text column.
+var mySQLSearchSettings = fmt.Sprintf(
+	"SET SESSION character_set_results = binary, lock_wait_timeout = %[1]d, net_write_timeout = %[1]d, "+
+		"wait_timeout = %[1]d /*M!100101 , max_statement_time = 0 */ /*!50708 , max_execution_time = 0 */ "+
+		"/*M!100300 , idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0 */",
+	int(outageTimeout.Seconds()),
+)
+
+// mySQLSearchTx implements searchTx.
+type mySQLSearchTx struct {
+	pool   *sql.DB
+	conn   *sql.Conn
+	locked atomic.Pointer[SearchedTable] // the table whose metadata lock a scan holds
+}
+
+func (m *mySQL) beginSearch(ctx context.Context, conn *sql.Conn, isSnapshot bool) (searchTx, error) {
+	for _, statement := range []string{
+		mySQLSearchSettings,
+		"SET SESSION TRANSACTION ISOLATION LEVEL " + isolationLevel(isSnapshot),
+		"START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY",
+		"SAVEPOINT unlocked",
+	} {
+		if _, err := conn.ExecContext(ctx, statement); err != nil {
+			return nil, err
+		}
+	}
+	return &mySQLSearchTx{pool: m.pool, conn: conn}, nil
+}
+
+func (tx *mySQLSearchTx) scan(ctx context.Context, t *SearchedTable, do func([][]byte) error) error {
+	_, err := tx.conn.ExecContext(ctx, "SELECT 1 FROM "+t.listed.quoted+" LIMIT 0") // takes the metadata lock
+	if err == nil {
+		tx.locked.Store(t)
+		err = tx.readLocked(ctx, t, do)
+		tx.locked.Store(nil)
+	}
+	serverErr, isFromServer := errors.AsType[*mysql.MySQLError](err)
+	if err != nil && !isFromServer && !errors.As(err, new(refusalError)) {
+		return err
+	}
+	if _, unlockErr := tx.conn.ExecContext(ctx, "ROLLBACK TO unlocked"); unlockErr != nil {
+		// A deadlock ends the transaction, so the search must end too.
+		return fmt.Errorf("%w: %s", mysql.ErrInvalidConn, strings.ReplaceAll(errors.Join(err, unlockErr).Error(), "\n", "; "))
+	}
+	if isFromServer && slices.Contains([]uint16{errorNoSuchTable, errorNoColumn, errorTableChanged}, serverErr.Number) {
+		return errChanged
+	}
+	return err
+}
+
+// readLocked reads a table whose metadata lock the transaction holds.
+func (tx *mySQLSearchTx) readLocked(ctx context.Context, t *SearchedTable, do func([][]byte) error) error {
+	query := t.query
+	if t.listed.locksWriters {
+		var engine string
+		var size sql.Null[int64] // the listing may be hours old
+		err := tx.conn.QueryRowContext(ctx, "SELECT COALESCE(engine, ''), data_length FROM information_schema.tables "+
+			"WHERE table_schema = ? AND table_name = ?", t.listed.schema, t.listed.name).Scan(&engine, &size)
+		if err != nil {
+			return err
+		}
+		if reason := whyNotLocked(engine, size); reason != "" {
+			return refusalError(reason)
+		}
+		// The server copies the result, and lets the writers continue before it sends any.
+		query = strings.Replace(query, "SELECT", "SELECT SQL_BUFFER_RESULT", 1)
+	}
+	if err := tx.eachValues(ctx, query, do); err != nil {
+		return err
+	}
+	return eachRow(ctx, tx.conn, func(rows *sql.Rows) error { // an overlong generated value arrives as NULL
+		var code int
+		if err := rows.Scan(new(string), &code, new(string)); err != nil || code != errorValueTooLong {
+			return err
+		}
+		return errWithheld
+	}, "SHOW WARNINGS")
+}
+
+var errWithheld = errors.New("the server has withheld a value that exceeds its max_allowed_packet, so that value " +
+	"may hide a ciphertext. Raise max_allowed_packet on the server, and repeat the command")
+
+// eachValues calls do with the values of each row of a query.
+func (tx *mySQLSearchTx) eachValues(ctx context.Context, query string, do func([][]byte) error) error {
+	var types []*sql.ColumnType
+	var values [][]byte
+	var into []any
+	return eachRow(ctx, tx.conn, func(rows *sql.Rows) (err error) {
+		if into == nil {
+			if types, err = rows.ColumnTypes(); err != nil {
+				return err
+			}
+			values = make([][]byte, len(types))
+			for i := range values {
+				into = append(into, (*sql.RawBytes)(&values[i]))
+			}
+		}
+		if err := rows.Scan(into...); err != nil {
+			return err
+		}
+		for i, value := range values { // no JSON text is empty, and the server may keep no warnings
+			if value != nil && len(value) == 0 && types[i].DatabaseTypeName() == "JSON" {
+				return fmt.Errorf("column %s: %w", types[i].Name(), errWithheld)
+			}
+		}
+		return do(values)
+	}, query)
+}
+
+// blocksOthers asks for the lock that the scan holds. It has to wait only if a change of the schema is in the queue, as
+// the application's queries then do. The server's own list of locks would need a privilege.
+func (tx *mySQLSearchTx) blocksOthers(ctx context.Context) (bool, error) {
+	t := tx.locked.Load()
+	if t == nil {
+		return false, nil
+	}
+	// MySQL takes the time limit from the hint, and MariaDB from the prefix.
+	_, err := tx.pool.ExecContext(ctx, "/*M!100102 SET STATEMENT lock_wait_timeout = 1 FOR */ "+
+		"SELECT /*+ SET_VAR(lock_wait_timeout = 1) */ 1 FROM "+t.listed.quoted+" LIMIT 0")
+	if serverErr, ok := errors.AsType[*mysql.MySQLError](err); ok && serverErr.Number == errorLockTimeout {
+		return tx.locked.Load() == t, nil
+	}
+	if tx.locked.Load() != t { // the table may be gone by now
+		return false, nil
+	}
+	return false, err
+}
