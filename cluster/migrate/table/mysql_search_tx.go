@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -38,12 +39,26 @@ var mySQLSearchSettings = fmt.Sprintf(
 
 // mySQLSearchTx implements searchTx.
 type mySQLSearchTx struct {
-	pool   *sql.DB
-	conn   *sql.Conn
-	locked atomic.Pointer[SearchedTable] // the table whose metadata lock a scan holds
+	pool *sql.DB
+	conn *sql.Conn
+	// keepsLocks is true if the server releases no metadata lock before the end of the transaction.
+	keepsLocks bool
+	locked     atomic.Pointer[[]string] // the quoted names of the tables whose metadata locks the transaction holds
 }
 
 func (m *mySQL) beginSearch(ctx context.Context, conn *sql.Conn, isSnapshot bool) (searchTx, error) {
+	// With a binary log or in Galera, MariaDB keeps the locks at a rollback to a savepoint. The search writes nothing, so
+	// it can do without the log, but that takes a privilege.
+	tx := &mySQLSearchTx{pool: m.pool, conn: conn}
+	err := conn.QueryRowContext(ctx, `SELECT FALSE /*M! OR EXISTS (SELECT 1 FROM information_schema.session_variables
+WHERE variable_name IN ('LOG_BIN', 'WSREP_ON') AND variable_value = 'ON') */`).Scan(&tx.keepsLocks)
+	if err == nil && tx.keepsLocks {
+		_, err = conn.ExecContext(ctx, "SET SESSION sql_log_bin = 0")
+		tx.keepsLocks = err != nil
+	}
+	if err != nil && m.classify(err) != classDenied {
+		return nil, err
+	}
 	for _, statement := range []string{
 		mySQLSearchSettings,
 		"SET SESSION TRANSACTION ISOLATION LEVEL " + isolationLevel(isSnapshot),
@@ -54,14 +69,20 @@ func (m *mySQL) beginSearch(ctx context.Context, conn *sql.Conn, isSnapshot bool
 			return nil, err
 		}
 	}
-	return &mySQLSearchTx{pool: m.pool, conn: conn}, nil
+	return tx, nil
 }
 
 func (tx *mySQLSearchTx) scan(ctx context.Context, t *SearchedTable, do func([][]byte) error) error {
 	_, err := tx.conn.ExecContext(ctx, "SELECT 1 FROM "+t.listed.quoted+" LIMIT 0") // takes the metadata lock
 	if err == nil {
-		tx.locked.Store(t)
+		var locked []string
+		if earlier := tx.locked.Load(); earlier != nil {
+			locked = *earlier
+		}
+		tx.locked.Store(new(append(locked, t.listed.quoted)))
 		err = tx.readLocked(ctx, t, do)
+	}
+	if !tx.keepsLocks {
 		tx.locked.Store(nil)
 	}
 	serverErr, isFromServer := errors.AsType[*mysql.MySQLError](err)
@@ -69,8 +90,8 @@ func (tx *mySQLSearchTx) scan(ctx context.Context, t *SearchedTable, do func([][
 		return err
 	}
 	if _, unlockErr := tx.conn.ExecContext(ctx, "ROLLBACK TO unlocked"); unlockErr != nil {
-		// A deadlock ends the transaction, so the search must end too.
-		return fmt.Errorf("%w: %s", mysql.ErrInvalidConn, strings.ReplaceAll(errors.Join(err, unlockErr).Error(), "\n", "; "))
+		// The snapshot is lost, as after a deadlock, so the search must end whatever the class of that error.
+		return fmt.Errorf("%w: %s", mysql.ErrInvalidConn, cmp.Or(err, unlockErr).Error())
 	}
 	if isFromServer && slices.Contains([]uint16{errorNoSuchTable, errorNoColumn, errorTableChanged}, serverErr.Number) {
 		return errChanged
@@ -137,21 +158,31 @@ func (tx *mySQLSearchTx) eachValues(ctx context.Context, query string, do func([
 	}, query)
 }
 
-// blocksOthers asks for the lock that the scan holds. It has to wait only if a change of the schema is in the queue, as
-// the application's queries then do. The server's own list of locks would need a privilege.
-func (tx *mySQLSearchTx) blocksOthers(ctx context.Context) (bool, error) {
-	t := tx.locked.Load()
-	if t == nil {
-		return false, nil
+// checkQueue asks for the locks that the search holds. It has to wait only if a change of the schema is in the queue,
+// as the application's queries then do. The server's own list of locks would need a privilege.
+func (tx *mySQLSearchTx) checkQueue(ctx context.Context) error {
+	const tablesPerStatement = 100
+	locked := tx.locked.Load()
+	if locked == nil {
+		return nil
 	}
-	// MySQL takes the time limit from the hint, and MariaDB from the prefix.
-	_, err := tx.pool.ExecContext(ctx, "/*M!100102 SET STATEMENT lock_wait_timeout = 1 FOR */ "+
-		"SELECT /*+ SET_VAR(lock_wait_timeout = 1) */ 1 FROM "+t.listed.quoted+" LIMIT 0")
-	if serverErr, ok := errors.AsType[*mysql.MySQLError](err); ok && serverErr.Number == errorLockTimeout {
-		return tx.locked.Load() == t, nil
+	for tables := range slices.Chunk(*locked, tablesPerStatement) {
+		// MySQL takes the time limit from the hint, and MariaDB from the prefix.
+		_, err := tx.pool.ExecContext(ctx, "/*M!100102 SET STATEMENT lock_wait_timeout = 1 FOR */ "+
+			"SELECT /*+ SET_VAR(lock_wait_timeout = 1) */ 1 FROM "+
+			strings.Join(tables, " WHERE FALSE UNION ALL SELECT 1 FROM ")+" WHERE FALSE")
+		serverErr, ok := errors.AsType[*mysql.MySQLError](err)
+		isQueued := ok && serverErr.Number == errorLockTimeout
+		switch {
+		case isQueued && tx.keepsLocks:
+			return errYieldedAll
+		case !tx.keepsLocks && tx.locked.Load() != locked: // the scan has ended meanwhile
+			return nil
+		case isQueued:
+			return errYielded
+		case err != nil:
+			return err
+		}
 	}
-	if tx.locked.Load() != t { // the table may be gone by now
-		return false, nil
-	}
-	return false, err
+	return nil
 }

@@ -126,19 +126,21 @@ func scanPostgres(ctx context.Context, conn *pgconn.PgConn, t *SearchedTable, do
 	return nil
 }
 
-// blocksOthers looks twice for a session that waits for one of the search's locks on a table. That needs no privilege,
+// checkQueue looks twice for a session that waits for one of the search's locks on a table. That needs no privilege,
 // and also finds the recovery of a replica.
-func (tx *postgresSearchTx) blocksOthers(ctx context.Context) (bool, error) {
+func (tx *postgresSearchTx) checkQueue(ctx context.Context) error {
 	const query = `SELECT EXISTS (SELECT FROM pg_locks
 WHERE CASE WHEN NOT granted AND locktype = 'relation' THEN $1::int = ANY (pg_blocking_pids(pid)) END)`
 	var isWaiting bool
 	if err := tx.pool.QueryRowContext(ctx, query, tx.pid).Scan(&isWaiting); err != nil || !isWaiting {
-		return false, err
+		return err
 	}
 	select {
 	case <-ctx.Done():
 	case <-time.After(time.Second): // a small table may be finished by then
 	}
-	err := tx.pool.QueryRowContext(ctx, query, tx.pid).Scan(&isWaiting)
-	return isWaiting, err
+	if err := tx.pool.QueryRowContext(ctx, query, tx.pid).Scan(&isWaiting); err != nil || !isWaiting {
+		return err
+	}
+	return errYielded
 }

@@ -80,7 +80,10 @@ var (
 	// errChanged means that a table's name no longer leads to the rows that it had in the snapshot.
 	errChanged = errors.New("the table was dropped, renamed, emptied or rewritten")
 	// errYielded means that the search has released a table, and with it the snapshot.
-	errYielded = errors.New("a change of its schema was waiting for the search, and held up the application's queries")
+	errYielded = errors.New("a change of the schema was waiting for the search, and held up the application's queries")
+	// errYieldedAll is errYielded if the table may be any that the search has read.
+	errYieldedAll = fmt.Errorf("%w (with a binary log, MariaDB keeps every table locked from its read to the end of the "+
+		"search, unless the user has the privilege BINLOG ADMIN)", errYielded)
 )
 
 // searcher is the part of a dialect that reads a whole database.
@@ -98,9 +101,9 @@ type searchTx interface {
 	// scan runs a table's query without a time limit, and then unlocks the table. The values are valid only during the
 	// call of do. If ctx ends, scan closes the connection. It returns errChanged if the snapshot cannot show the table.
 	scan(ctx context.Context, t *SearchedTable, do func(values [][]byte) error) error
-	// blocksOthers reports whether a change of a schema has been waiting for a scan for about a second. It uses a
-	// connection of its own, and may be called during a scan.
-	blocksOthers(ctx context.Context) (bool, error)
+	// checkQueue returns errYielded if a change of the schema has been waiting for the search for about a second. It
+	// uses a connection of its own, and may be called during a scan.
+	checkQueue(ctx context.Context) error
 }
 
 // OpenSearch connects and lists the places to read. It leaves out the tables and columns that match a pattern of
@@ -146,8 +149,12 @@ func (s *Search) Run(ctx context.Context, visit Visitor) error {
 		err := s.searchAll(ctx, visit, isRepeat)
 		switch stopped, ok := errors.AsType[*Error](err); {
 		case ok && errors.Is(err, errYielded):
-			yields[stopped.Op]++
-			if yields[stopped.Op] == maxYields {
+			place := stopped.Op
+			if errors.Is(err, errYieldedAll) {
+				place = s.Database
+			}
+			yields[place]++
+			if yields[place] == maxYields {
 				return fmt.Errorf("%w, in each of %d tries. Repeat the command when the schema has stopped changing, "+
 					"or search a copy of the database", err, maxYields)
 			}

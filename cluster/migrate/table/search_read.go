@@ -76,11 +76,11 @@ func watch(ctx context.Context, tx searchTx, stop context.CancelCauseFunc) {
 			return
 		case <-time.After(pause):
 		}
-		switch blocks, err := tx.blocksOthers(ctx); {
+		switch err := tx.checkQueue(ctx); {
+		case errors.Is(err, errYielded):
+			stop(err)
 		case err != nil:
 			pause = watchBackoff
-		case blocks:
-			stop(errYielded)
 		default:
 			pause = watchInterval
 		}
