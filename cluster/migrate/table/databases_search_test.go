@@ -27,6 +27,9 @@ type searchTest struct {
 
 func (s *searchTest) isPostgres() bool { return s.quote == postgresQuote }
 
+// isMySQL reports whether the second server is MySQL, and not MariaDB.
+func isMySQL() bool { return os.Getenv("TEST_MYSQL_SERVER") == "mysql" }
+
 func (s *searchTest) do(statements ...string) {
 	s.t.Helper()
 	for _, statement := range statements {
@@ -300,21 +303,30 @@ func TestSearchReadsSmallTablesWithoutTransactions(t *testing.T) {
 	for _, engine := range []string{"MyISAM", "Aria", "MEMORY"} {
 		t.Run(engine, func(t *testing.T) {
 			s := newSearchTest(t, db)
-			if engine == "Aria" && os.Getenv("TEST_MYSQL_SERVER") == "mysql" {
+			if engine == "Aria" && isMySQL() {
 				t.Skip("only MariaDB has this engine")
 			}
 			s.do("DROP TABLE a_first", "CREATE TABLE a_first (v varchar(10000)) ENGINE "+engine, "INSERT INTO a_first VALUES (NEEDLE)")
 			for range 8 { // more than a socket's buffers
 				s.do("INSERT INTO a_first SELECT REPEAT('x', 10000) FROM a_first")
 			}
-			// A writer continues during the read, and the table is unlocked after it.
-			s.wantFound("a_first", func(table string) {
-				if table == "a_first" {
+			s.do("CREATE TABLE z_other (v text) ENGINE MyISAM") // and an empty one
+			// The visitor waits for a writer. MySQL gives way to that, and MariaDB has no need to.
+			reads := 0
+			c := s.wantFound("a_first", func(table string) {
+				if table != "a_first" {
+					return
+				}
+				if reads++; reads == 1 {
 					s.do("UPDATE a_first SET v = '' WHERE v LIKE 'x%' LIMIT 1")
-				} else {
-					s.do("CREATE TRIGGER locks BEFORE DELETE ON a_first FOR EACH ROW SET @n = 1", "DROP TRIGGER locks")
 				}
 			})
+			if c.Tables[0].Rows != 256 {
+				t.Errorf("read %d rows, want 256", c.Tables[0].Rows)
+			}
+			if reads > 1 && !isMySQL() {
+				t.Errorf("read the table %d times, want once", reads)
+			}
 		})
 	}
 }
@@ -335,7 +347,7 @@ func TestSearchFailsAtAWithheldValue(t *testing.T) {
 	s.do("CREATE TABLE z_other (doc json)", "INSERT INTO z_other VALUES (JSON_ARRAY(REPEAT('x', 2000000), NEEDLE))",
 		"SET GLOBAL max_allowed_packet = 1048576")
 	defer s.do("SET GLOBAL max_allowed_packet = DEFAULT")
-	if os.Getenv("TEST_MYSQL_SERVER") != "mysql" { // MariaDB sends the document
+	if !isMySQL() { // MariaDB sends the document
 		s.wantFound("z_other", nil)
 		return
 	}
@@ -345,7 +357,7 @@ func TestSearchFailsAtAWithheldValue(t *testing.T) {
 }
 
 func TestSearchOverridesTheSettingsOfMariaDB(t *testing.T) {
-	if os.Getenv("TEST_MYSQL_SERVER") == "mysql" {
+	if isMySQL() {
 		t.Skip("only MariaDB has EMPTY_STRING_IS_NULL")
 	}
 	s := newSearchTest(t, servers(t)["mysql"])

@@ -39,8 +39,9 @@ var mySQLSearchSettings = fmt.Sprintf(
 
 // mySQLSearchTx implements searchTx.
 type mySQLSearchTx struct {
-	pool *sql.DB
-	conn *sql.Conn
+	pool      *sql.DB
+	conn      *sql.Conn
+	isMariaDB bool
 	// keepsLocks is true if the server releases no metadata lock before the end of the transaction.
 	keepsLocks bool
 	locked     atomic.Pointer[[]string] // the quoted names of the tables whose metadata locks the transaction holds
@@ -50,8 +51,9 @@ func (m *mySQL) beginSearch(ctx context.Context, conn *sql.Conn, isSnapshot bool
 	// With a binary log or in Galera, MariaDB keeps the locks at a rollback to a savepoint. The search writes nothing, so
 	// it can do without the log, but that takes a privilege.
 	tx := &mySQLSearchTx{pool: m.pool, conn: conn}
-	err := conn.QueryRowContext(ctx, `SELECT FALSE /*M! OR EXISTS (SELECT 1 FROM information_schema.session_variables
-WHERE variable_name IN ('LOG_BIN', 'WSREP_ON') AND variable_value = 'ON') */`).Scan(&tx.keepsLocks)
+	err := conn.QueryRowContext(ctx, `SELECT FALSE /*M! OR TRUE */,
+FALSE /*M! OR EXISTS (SELECT 1 FROM information_schema.session_variables
+	WHERE variable_name IN ('LOG_BIN', 'WSREP_ON') AND variable_value = 'ON') */`).Scan(&tx.isMariaDB, &tx.keepsLocks)
 	if err == nil && tx.keepsLocks {
 		_, err = conn.ExecContext(ctx, "SET SESSION sql_log_bin = 0")
 		tx.keepsLocks = err != nil
@@ -101,7 +103,7 @@ func (tx *mySQLSearchTx) scan(ctx context.Context, t *SearchedTable, do func([][
 
 // readLocked reads a table whose metadata lock the transaction holds.
 func (tx *mySQLSearchTx) readLocked(ctx context.Context, t *SearchedTable, do func([][]byte) error) error {
-	query := t.query
+	query := t.query()
 	if t.listed.locksWriters {
 		var engine string
 		var size sql.Null[int64] // the listing may be hours old
@@ -113,8 +115,9 @@ func (tx *mySQLSearchTx) readLocked(ctx context.Context, t *SearchedTable, do fu
 		if reason := whyNotLocked(engine, size); reason != "" {
 			return refusalError(reason)
 		}
-		// The server copies the result, and lets the writers continue before it sends any.
-		query = strings.Replace(query, "SELECT", "SELECT SQL_BUFFER_RESULT", 1)
+		if tx.isMariaDB {
+			query = bufferedQuery(t)
+		}
 	}
 	if err := tx.eachValues(ctx, query, do); err != nil {
 		return err
@@ -128,24 +131,39 @@ func (tx *mySQLSearchTx) readLocked(ctx context.Context, t *SearchedTable, do fu
 	}, "SHOW WARNINGS")
 }
 
+// bufferedQuery returns a statement with which MariaDB copies a table into a cursor, lets the writers continue, and then
+// sends each row as a result of its own. SQL_BUFFER_RESULT would keep the table's lock until the last row is sent, in
+// MySQL too. That has no cursors outside of stored programs, so there the search gives way to a writer that waits.
+func bufferedQuery(t *SearchedTable) string {
+	var selected, fields []string
+	for i, value := range t.selected {
+		selected = append(selected, fmt.Sprintf("%s AS c%d", value, i))
+		fields = append(fields, fmt.Sprintf("meridian_row.c%d", i))
+	}
+	return fmt.Sprintf("BEGIN NOT ATOMIC FOR meridian_row IN (SELECT %s FROM %s) DO SELECT %s; END FOR; END",
+		strings.Join(selected, ", "), t.listed.from, strings.Join(fields, ", "))
+}
+
 var errWithheld = errors.New("the server has withheld a value that exceeds its max_allowed_packet, so that value " +
 	"may hide a ciphertext. Raise max_allowed_packet on the server, and repeat the command")
 
-// eachValues calls do with the values of each row of a query.
+// eachValues calls do with the values of each row in all results of a statement.
 func (tx *mySQLSearchTx) eachValues(ctx context.Context, query string, do func([][]byte) error) error {
-	var types []*sql.ColumnType
-	var values [][]byte
-	var into []any
-	return eachRow(ctx, tx.conn, func(rows *sql.Rows) (err error) {
-		if into == nil {
-			if types, err = rows.ColumnTypes(); err != nil {
-				return err
-			}
-			values = make([][]byte, len(types))
-			for i := range values {
-				into = append(into, (*sql.RawBytes)(&values[i]))
-			}
-		}
+	rows, err := tx.conn.QueryContext(ctx, query)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	types, err := rows.ColumnTypes()
+	if err != nil {
+		return err
+	}
+	values := make([][]byte, len(types))
+	into := make([]any, len(types))
+	for i := range values {
+		into[i] = (*sql.RawBytes)(&values[i])
+	}
+	for rows.Next() || rows.NextResultSet() && rows.Next() {
 		if err := rows.Scan(into...); err != nil {
 			return err
 		}
@@ -154,8 +172,11 @@ func (tx *mySQLSearchTx) eachValues(ctx context.Context, query string, do func([
 				return fmt.Errorf("column %s: %w", types[i].Name(), errWithheld)
 			}
 		}
-		return do(values)
-	}, query)
+		if err := do(values); err != nil {
+			return err
+		}
+	}
+	return rows.Err()
 }
 
 // checkQueue asks for the locks that the search holds. It has to wait only if a change of the schema is in the queue,

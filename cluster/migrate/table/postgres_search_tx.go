@@ -99,7 +99,7 @@ func scanPostgres(ctx context.Context, conn *pgconn.PgConn, t *SearchedTable, do
 		check += " AND " + postgresPartitionsAreSame
 	}
 	var batch pgconn.Batch
-	batch.ExecParams(t.query, nil, nil, nil, []int16{pgx.BinaryFormatCode})
+	batch.ExecParams(t.query(), nil, nil, nil, []int16{pgx.BinaryFormatCode})
 	batch.ExecParams(check, [][]byte{[]byte(t.listed.quoted)}, nil, nil, nil)
 	batch.ExecParams(postgresUnlock, nil, nil, nil, nil)
 	results := conn.ExecBatch(ctx, &batch)

@@ -53,11 +53,15 @@ type SearchedTable struct {
 
 	IsLargeObjects bool `json:"-"` // PostgreSQL's large objects, each as one row
 
-	listed  catalogTable
-	query   string          // selects Columns, and then key
-	key     []catalogColumn // empty if the rows have only numbers
-	isRead  bool            // the server has sent all rows, or has refused to
-	refusal *HiddenPlace    // why the server has refused
+	listed   catalogTable
+	selected []string        // the SQL for Columns, and then for key
+	key      []catalogColumn // empty if the rows have only numbers
+	isRead   bool            // the server has sent all rows, or has refused to
+	refusal  *HiddenPlace    // why the server has refused
+}
+
+func (t *SearchedTable) query() string {
+	return "SELECT " + strings.Join(t.selected, ", ") + " FROM " + t.listed.from
 }
 
 // HiddenPlace is a table or column that a search cannot read, or only in part.
@@ -223,7 +227,7 @@ func (s *Search) listAgain(ctx context.Context, read map[string]*SearchedTable) 
 	for i, t := range s.Tables {
 		switch old := read[t.listed.quoted]; {
 		case old == nil:
-		case old.listed.storage == t.listed.storage && old.query == t.query:
+		case old.listed.storage == t.listed.storage && old.query() == t.query():
 			s.Tables[i] = old
 			s.noteRefusal(old)
 		case old.listed.storage != t.listed.storage && !t.listed.isVerifiedByScan: // that may have preceded the read

@@ -108,7 +108,7 @@ func (s *Search) addTable(t catalogTable, excluded map[string]bool) {
 	}
 	quote := s.db.syntax().quote
 	searched.Spec = Spec{Table: spellName(t.schema, quote) + "." + spellName(t.name, quote), Key: strings.Join(key, ",")}
-	searched.query = "SELECT " + strings.Join(values, ", ") + " FROM " + t.from
+	searched.selected = values
 	s.Tables = append(s.Tables, searched)
 }
 
