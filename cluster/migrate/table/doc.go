@@ -22,7 +22,8 @@
 //
 // With [Spec.Extract], the ciphertext is only a part of its column, and a write changes only that part.
 //
-// A [Search] reads a whole database for a census. It needs no key, and no column to be named.
+// A [Search] reads a whole database for a census. It needs no key, and no column to be named. It reads all tables
+// in one snapshot, then those that have changed meanwhile, and gives way to a change of the schema.
 //
 // This is the only package that uses SQL or imports the database drivers.
 package table

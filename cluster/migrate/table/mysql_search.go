@@ -147,11 +147,14 @@ func (m *mySQL) listColumns(ctx context.Context, schema string, tables []catalog
 	return eachRow(ctx, m.pool, func(rows *sql.Rows) error {
 		var table string
 		var c catalogColumn
-		var isBinary bool
-		if err := rows.Scan(&table, &c.name, &c.isKey, &c.isShort, &isBinary, &c.isNumber); err != nil {
+		var isBinary, isWide bool
+		if err := rows.Scan(&table, &c.name, &c.isKey, &c.isShort, &isBinary, &isWide, &c.isNumber); err != nil {
 			return err
 		}
 		c.value = quoteName(c.name, mySQLQuote)
+		if isWide { // only text fits such a column, and a census knows most encodings only in UTF-8
+			c.value = "CONVERT(" + c.value + " USING utf8mb4)"
+		}
 		c.text = c.value
 		if isBinary {
 			c.text = "HEX(" + c.value + ")"
@@ -163,7 +166,7 @@ func (m *mySQL) listColumns(ctx context.Context, schema string, tables []catalog
 	}, `
 SELECT table_name, column_name, column_key = 'PRI' AND COALESCE(generation_expression, '') <> 'ROW END',
 	data_type <> 'json' AND COALESCE(character_maximum_length, 0) < ?, data_type IN ('binary', 'varbinary'),
-	numeric_precision IS NOT NULL
+	COALESCE(character_set_name, '') IN ('ucs2', 'utf16', 'utf16le', 'utf32'), numeric_precision IS NOT NULL
 FROM information_schema.columns WHERE table_schema = ? ORDER BY ordinal_position`, minValueBytes, schema)
 }
 

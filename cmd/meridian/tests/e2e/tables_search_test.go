@@ -14,11 +14,13 @@ import (
 	"math/rand/v2"
 	"net/url"
 	"os/exec"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"meridian/cluster/migrate/migratetest"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/tests/harness"
 )
@@ -73,18 +75,26 @@ type hidingPlace struct {
 
 var hidingPlaces = map[string][]hidingPlace{
 	"postgres": {
-		{"text", "?", false}, {"varchar(2000)", "?", false}, {"bytea", "?", true}, {"bytea[]", "ARRAY[?::bytea]", false},
+		{"text", "?", false}, {"varchar(8000)", "?", false}, {"bytea", "?", true}, {"bytea[]", "ARRAY[?::bytea]", false},
 		{"jsonb", "jsonb_build_object('args', jsonb_build_array(1, ?::text))", false}, {"json", "to_json(?::text)", false},
 		{"text[]", "ARRAY['a', ?::text]", false},
 	},
 	"mariadb": {
-		{"text", "?", false}, {"varchar(2000) CHARACTER SET utf16", "?", false}, {"longblob", "?", true},
-		{"varbinary(2000)", "?", true}, {"json", "JSON_OBJECT('args', JSON_ARRAY(1, ?))", false}, {"text INVISIBLE", "?", false},
+		{"text", "?", false}, {"varchar(8000) CHARACTER SET utf16", "?", false}, {"longblob", "?", true},
+		{"varbinary(8000)", "?", true}, {"json", "JSON_OBJECT('args', JSON_ARRAY(1, ?))", false}, {"text INVISIBLE", "?", false},
 	},
 }
 
 // drawEncoding returns a ciphertext as some application might store it.
 func drawEncoding(t testing.TB, random *rand.Rand, blob []byte, isBinary bool) []byte {
+	if random.IntN(3) > 0 {
+		for {
+			if e := migratetest.Encodings[random.IntN(len(migratetest.Encodings))]; e.IsText || isBinary {
+				t.Logf("drew the encoding %q", e.Name)
+				return e.Encode(blob)
+			}
+		}
+	}
 	text := base64.StdEncoding.EncodeToString(blob)
 	forms := []string{
 		text, "v1:" + text, "v1." + base64.RawURLEncoding.EncodeToString(blob) + ".aXY.ZGF0YQ", hex.EncodeToString(blob),
@@ -102,7 +112,8 @@ func drawEncoding(t testing.TB, random *rand.Rand, blob []byte, isBinary bool) [
 	return []byte(forms[random.IntN(len(forms))])
 }
 
-// Each round plants one ciphertext in a new table, among ordinary data. Its key must stay, and an unused key must go.
+// Each round plants one ciphertext in a new table, among ordinary data, and runs a job on that table during the search.
+// The key of the ciphertext must stay, and an unused key must go.
 func TestRetireFindsAPlantedCiphertext(t *testing.T) {
 	d := startDev(t)
 	eachDatabase(t, func(t *testing.T, s *databaseServer) {
@@ -113,11 +124,16 @@ func TestRetireFindsAPlantedCiphertext(t *testing.T) {
 			places = hidingPlaces["mariadb"]
 		}
 		random := rand.New(rand.NewPCG(*tableSeed, 0))
+		jobs := tableJobs(s.kind)
+		random.Shuffle(len(jobs), func(i, j int) { jobs[i], jobs[j] = jobs[j], jobs[i] })
 		for round := range 8 * int(*tableSeeds) {
 			place := places[random.IntN(len(places))]
 			name := fmt.Sprintf("TABLE_NAME_%d", round)
 			key := []string{"", " PRIMARY KEY"}[random.IntN(2)]
-			s.exec(fmt.Sprintf("CREATE TABLE %s (id int%s, prose text, v %s)", name, key, place.columnType))
+			earlier := strings.Replace(s.sql(name), "app_keys", "app_archive", 1)
+			for _, table := range []string{name, earlier} {
+				s.exec(fmt.Sprintf("CREATE TABLE %s (id int%s, prose text, v %s)", table, key, place.columnType))
+			}
 			needed, blob := u.newKey()
 			for id, planted := 0, random.IntN(10); id < 10; id++ {
 				value := bytes.Repeat([]byte("Lorem ipsum dolor sit amet. "), id)
@@ -131,10 +147,22 @@ func TestRetireFindsAPlantedCiphertext(t *testing.T) {
 				s.exec("INSERT INTO "+name+" (id, prose, v) VALUES (?, REPEAT('consectetur, ', 30), "+place.value+")", id, parameter)
 			}
 			flags := [][]string{nil, {"--table", "app_keys", "--key", "id", "--column", "wrapped"}}[random.IntN(2)]
-			column := fmt.Sprintf("app_keys_%d.v", round)
-			if out := u.retire(clierr.ExitVerification, needed, s.url(), flags...); !strings.Contains(out, column) {
-				t.Errorf("%+v: the error does not name %s: %s", place, column, out)
+			job := jobs[round%len(jobs)]
+			names := strings.NewReplacer("THIS", s.sql(name), "EARLIER", earlier)
+			for _, statement := range job.before {
+				s.exec(names.Replace(statement))
 			}
+			var statements []string
+			for _, statement := range job.run {
+				statements = append(statements, names.Replace(statement))
+			}
+			t.Logf("round %d: %+v, job %q", round, place, job.name)
+			column := regexp.MustCompile(fmt.Sprintf(`app_(keys|archive)_%d(_old)?\.v`, round))
+			s.duringSearch(statements, func() {
+				if out := u.retire(clierr.ExitVerification, needed, s.url(), flags...); !column.MatchString(out) {
+					t.Errorf("round %d: the error does not name %s: %s", round, column, out)
+				}
+			})
 			unused, _ := u.newKey()
 			if out := u.retire(clierr.ExitOK, unused, s.url(), flags...); !strings.Contains(out, "is retired") {
 				t.Errorf("%+v: an unused key was not retired: %s", place, out)
@@ -191,7 +219,12 @@ func TestRetireStopsAtWhatItCannotRead(t *testing.T) {
 			s.exec("GRANT SELECT ON app.* TO " + user)
 			want(clierr.ExitOK, reader, "", "app.app_keys_other (v)")
 			s.exec("ALTER TABLE TABLE_NAME_other ENGINE = MyISAM")
-			want(clierr.ExitVerification, reader, "", "app_keys_other", "--allow-unreadable")
+			s.exec("INSERT INTO TABLE_NAME_other VALUES (1, ?)", text)
+			want(clierr.ExitVerification, reader, "", "still needed")
+			s.exec("ALTER TABLE TABLE_NAME_other MODIFY v longtext")
+			s.exec("INSERT INTO TABLE_NAME_other VALUES (2, REPEAT('x', 9000000)), (3, REPEAT('x', 9000000))")
+			s.exec("DELETE FROM TABLE_NAME_other WHERE tenant = 1")
+			want(clierr.ExitVerification, reader, "", "16 MiB", "--exclude app.app_keys_other", "--allow-unreadable")
 			return
 		}
 		s.exec("GRANT SELECT ON ALL TABLES IN SCHEMA public TO reader")
@@ -250,7 +283,7 @@ func TestCensusPrintsTheKeyOfAVersionedTable(t *testing.T) {
 }
 
 // BenchmarkDatabaseCensus compares a census of a whole database with pg_dump into a pipe. Each row has about 3 KB of
-// prose, JSON and random bytes. The larger database has -tables.rows rows.
+// prose, JSON and random bytes. The larger database has -tables.rows rows. The last has 3,000 tables of ten rows.
 func BenchmarkDatabaseCensus(b *testing.B) {
 	s := startDatabase(b, "postgres")
 	for _, rows := range []int{*tableRows / 10, *tableRows} {
@@ -262,17 +295,30 @@ func BenchmarkDatabaseCensus(b *testing.B) {
 	(SELECT string_agg(sha512((i * j)::text::bytea), '') FROM generate_series(1, 16) j) AS payload
 FROM generate_series(1, %d) i`, rows))
 			s.exec("VACUUM TABLE_NAME")
-			var dump, census time.Duration
-			for b.Loop() {
-				took, _ := timeIntoPipe(b, "pg_dump", s.url())
-				dump += took
-				took, peakKB := timeIntoPipe(b, harness.Binary, "key", "census", "--db", s.url())
-				census += took
-				b.ReportMetric(float64(peakKB)/1000, "peak-MB")
-			}
-			b.ReportMetric(census.Seconds()/dump.Seconds(), "ratio")
+			compareWithDump(b, s)
 		})
 	}
+	b.Run("3000 tables", func(b *testing.B) {
+		s.exec("DROP TABLE IF EXISTS TABLE_NAME")
+		for i := range 3000 {
+			s.exec(fmt.Sprintf(`CREATE TABLE TABLE_NAME_%[1]d (id int PRIMARY KEY, prose text);
+INSERT INTO TABLE_NAME_%[1]d SELECT i, repeat('The order was shipped. ', 10) FROM generate_series(1, 10) i`, i))
+		}
+		s.exec("VACUUM ANALYZE")
+		compareWithDump(b, s)
+	})
+}
+
+func compareWithDump(b *testing.B, s *databaseServer) {
+	var dump, census time.Duration
+	for b.Loop() {
+		took, _ := timeIntoPipe(b, "pg_dump", s.url())
+		dump += took
+		took, peakKB := timeIntoPipe(b, harness.Binary, "key", "census", "--db", s.url())
+		census += took
+		b.ReportMetric(float64(peakKB)/1000, "peak-MB")
+	}
+	b.ReportMetric(census.Seconds()/dump.Seconds(), "ratio")
 }
 
 func timeIntoPipe(b *testing.B, name string, args ...string) (took time.Duration, peakKB int64) {
