@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// heldBytes is how much of a compressed stream is kept, to search it as it is if the stream fails. A block of zstd
+	// heldBytes is how much of a compressed stream is kept, to search it as it is if it has no match. A block of zstd
 	// must fit.
 	heldBytes = 256 << 10
 	// maxPrefixBytes is the longest prefix after which gzip or zstd still counts as a file, and so must be intact. At any
@@ -29,8 +29,8 @@ const (
 // exceed the limit on expansion.
 var imageMarks = []string{"IDAT", "stream\n", "stream\r\n"}
 
-// compressed finds compressed streams at any offset, and searches their content. It passes all other bytes on, including
-// those that only start like a stream. A valid stream is not passed on, because it can show a ciphertext of its content.
+// compressed finds compressed streams at any offset, and searches their content. It passes all bytes on, except a
+// stream whose content had a match, because that stream can show the same ciphertext again.
 //
 // A decompressor pulls its input, so it runs as a coroutine, which waits in Read for the next write.
 type compressed struct {
@@ -40,7 +40,7 @@ type compressed struct {
 
 	held   []byte
 	offset int // of held in the input, to which the next three fields refer too
-	passed int // the bytes before it have gone to rest, or were a valid stream
+	passed int // the bytes before it have gone to rest, or were a stream with a match
 	next   int // no further stream starts before it
 	at     int // how far the decompressor has read
 	isLast bool
@@ -153,7 +153,7 @@ func (c *compressed) searchStream(format *compression) {
 		err = nil
 	}
 	c.content.end()
-	if err == nil || c.value.matches > matches {
+	if c.value.matches > matches {
 		c.passed = max(c.passed, c.at)
 		c.next = max(c.next, c.at)
 	} else {

@@ -110,6 +110,7 @@ func TestDamagedOrOversizedCompressedData(t *testing.T) {
 		"only the start of zlib":   {slices.Concat([]byte("x^"), blob), 1, nil},
 		"only the start of gzip":   {slices.Concat([]byte("\x1f\x8b\x08\x04\x00\x00\x00\x00\x00\x03\xff\xff"), blob), 1, nil},
 		"only the start of zstd":   {slices.Concat([]byte("\x28\xb5\x2f\xfd\x00\x58\x00\x00\x01"), blob), 1, nil},
+		"a frame ends in a header": {slices.Concat([]byte("\x28\xb5\x2f\xfd\x00\x58\x51\x00\x00"), blob), 1, nil},
 		"a false start, then zlib": {slices.Concat([]byte("x^x^"), zlib([]byte(standard(blob)))), 1, nil},
 		"cut zlib":                 {cut("zlib"), 1, nil},
 		"cut gzip in Base64":       {[]byte(standard(cut("gzip"))), 1, rowfile.ErrInputCorrupt},

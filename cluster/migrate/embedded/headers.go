@@ -99,6 +99,9 @@ func mayFollowFormat(text []byte) bool {
 //
 // Random ids hardly ever look like Latin-1 in UTF-8, but such text can look like other ids. So that reading goes first.
 func readHeader(text []byte) (header crypto.Header, isFound bool) {
+	if short := text[:min(len(text), crypto.MaxHeaderBytes+idsBytes)]; bytes.IndexByte(short, '\\') < 0 {
+		text = short
+	}
 	var buffer [1 + maxSpelledBytes]byte
 	if header, isFound = readEscaped(fromLatin1(append(buffer[:0], formatByte), text)); isFound {
 		return header, true
@@ -120,6 +123,9 @@ func readEscaped(data []byte) (header crypto.Header, isFound bool) {
 			if !bytes.Contains(data[:min(length+len(`u00`), len(data))], []byte(`\u00`)) {
 				break
 			}
+		}
+		if bytes.IndexByte(data, '\\') < 0 {
+			break
 		}
 		data = unescape(data)
 	}

@@ -20,7 +20,7 @@ type valueState struct {
 	found       func(crypto.Header)
 	matches     int64
 	read        int64 // bytes of the value so far
-	expanded    int64 // bytes that decompressors have produced, or have read in vain
+	expanded    int64 // bytes that decompressors have produced, or have read without a match
 	openStreams int   // of compressed data
 	err         error // see [Scanner.Err]
 }

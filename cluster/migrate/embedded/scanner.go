@@ -4,7 +4,7 @@
 // A [Scanner] passes its input through layers. Each layer has one decoder for each encoding, and a decoder writes its
 // result to a further layer:
 //
-//   - compressed.go takes out zlib, gzip and zstd, and leaves the rest to the others;
+//   - compressed.go decompresses zlib, gzip and zstd, and passes the input on to the others;
 //   - headers.go reports the ciphertexts, also if they are written with escapes.go or latin1.go;
 //   - digits.go decodes all text as Base64 and as hexadecimal. It cannot know where an encoded value begins, so it
 //     decodes at every alignment. A wrong alignment gives binary noise, which has no text to decode further;

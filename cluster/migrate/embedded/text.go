@@ -87,7 +87,8 @@ func isPrintable(w uint64) bool { return (w|(w-' '*eachByte)|(w+eachByte))&highB
 // sequence, it drops only the first character.
 func matchEscape(text []byte) (replacement string, length int) {
 	for _, e := range escapes[text[0]] {
-		if bytes.EqualFold(text[:len(e.sequence)], []byte(e.sequence)) {
+		mayMatch := text[1]|' ' == e.sequence[1] // in either case; it saves most comparisons
+		if mayMatch && bytes.EqualFold(text[:len(e.sequence)], []byte(e.sequence)) {
 			return e.replacement, len(e.sequence)
 		}
 	}
