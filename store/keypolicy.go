@@ -128,15 +128,25 @@ func (v *View) PeekKeyAttributes(id crypto.KeyID, isNeeded PolicyFilter) (KeyAtt
 // readKeyAttributes reads a key's tags and, if its policy is enforced and needed, parses the policy and binds its
 // principals to user ids. isNeeded may be nil. The caller must run it inside catchCorruption.
 func (v *View) readKeyAttributes(k *Key, isNeeded PolicyFilter) (t KeyAttributes, err error) {
-	t.Local = k.Pairing.GetLocal()
 	tags, errTags := v.readTags(k)
+	r, err := v.readPolicy(k)
+	if err = cmp.Or(errTags, err); err != nil {
+		return t, err
+	}
+	return v.buildKeyAttributes(k, tags, r, isNeeded)
+}
+
+// buildKeyAttributes is readKeyAttributes for records that have been read. r is nil if the key has no policy.
+func (v *View) buildKeyAttributes(
+	k *Key, tags []Tag, r *storepb.PolicyRecord, isNeeded PolicyFilter,
+) (t KeyAttributes, err error) {
+	t.Local = k.Pairing.GetLocal()
 	t.Tags = make(map[string]string, len(tags))
 	for _, tag := range tags {
 		t.Tags[tag.Key] = tag.Value
 	}
-	r, err := v.readPolicy(k)
-	if err = cmp.Or(errTags, err); err != nil || r.GetPrincipals() == nil {
-		return t, err
+	if r.GetPrincipals() == nil {
+		return t, nil
 	}
 	if isNeeded != nil && !isNeeded(t.Tags, r) {
 		return t, nil

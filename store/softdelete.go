@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -157,6 +158,39 @@ func (v *View) DeletedKey(id crypto.KeyID) (*Key, error) {
 		return nil, err
 	}
 	return decodeKey(id, r)
+}
+
+// DeletedKeyAttributes returns the tags and the policy that a result of DeletedKey would have again if it were
+// undeleted. They grant nothing until then. They share the cache of KeyAttributes, which first checks that its key is
+// live, and whose entry an undeletion invalidates.
+func (v *View) DeletedKeyAttributes(k *Key) (KeyAttributes, error) {
+	return readCached(v, v.caches.attributes, k.ID, func() (KeyAttributes, error) {
+		t, err := v.table(record.Region)
+		if err != nil {
+			return KeyAttributes{}, err
+		}
+		var tags []Tag
+		prefix := record.SoftDeletedKey(record.Tags, k.ID[:])
+		errTags := t.scan(prefix, func(key, message []byte) (bool, error) {
+			r := new(storepb.TagRecord)
+			err := t.decode(key, message, r)
+			tags = append(tags, Tag{Key: string(key[len(prefix):]), Value: r.Value})
+			return true, err
+		})
+		policy, err := loadRegionRecord[storepb.PolicyRecord](v, record.SoftDeletedKey(record.Policies, k.ID[:]))
+		if err = cmp.Or(errTags, err); err != nil {
+			return KeyAttributes{}, err
+		}
+		return v.buildKeyAttributes(k, tags, policy, nil)
+	})
+}
+
+// PurgeAt returns the earliest time at which a key that is pending deletion or soft-deleted is purged.
+func (k *Key) PurgeAt() time.Time {
+	if k.State == Deleted {
+		return k.DeleteAt
+	}
+	return k.DeleteAt.Add(UndeleteWindow)
 }
 
 // DeletedKeys returns up to limit soft-deleted keys in id order, starting at the id from, inclusive.

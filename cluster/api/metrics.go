@@ -97,6 +97,11 @@ func newMetrics(s *Server) (*metrics, error) {
 		m.requests, m.items, m.duration, m.inFlight, m.panics, replicationCollector{s.replicationReport}, pairCollector{s},
 		m.noLease, m.failedHandshakes, s.issuers.unknownKeys,
 		gauge("meridian_issuers_failing", "Issuers whose keys this node cannot update.", s.issuers.countFailing),
+		gauge(
+			"meridian_api_deleted_keys_called",
+			"Keys that are pending deletion or deleted, and for which this node has rejected a permitted caller's "+
+				"cryptographic call in the last 24 hours.", func() int { return len(s.CalledKeys()) },
+		),
 		gauge("meridian_api_nonces", "Nonces that this node keeps for replay protection.", func() int {
 			return s.nonces.Live(s.cfg.Now())
 		}),

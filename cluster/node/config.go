@@ -60,6 +60,8 @@ type Config struct {
 	Pair func() *protocol.PairStatus
 	// IssuerProblems is like Replication, for the issuers whose keys the node cannot update.
 	IssuerProblems func() []protocol.IssuerProblem
+	// CalledKeys is like Replication, for the deleted keys that are still called.
+	CalledKeys func() []protocol.CalledKey
 	// NonceUsage is like Replication, for the limit on nonces.
 	NonceUsage func() protocol.LimitUsage
 	// Listeners is like Replication, for the API and health ports.

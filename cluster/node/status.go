@@ -57,6 +57,9 @@ func (n *Node) Status() protocol.NodeStatus {
 	if n.cfg.IssuerProblems != nil {
 		s.Issuers = n.cfg.IssuerProblems()
 	}
+	if n.cfg.CalledKeys != nil {
+		s.CalledKeys = n.cfg.CalledKeys()
+	}
 	if n.cfg.NonceUsage != nil {
 		s.Nonces = n.cfg.NonceUsage()
 	}

@@ -24,6 +24,7 @@ func TestStatusHasEveryReportOfTheServer(t *testing.T) {
 			c.Replication = func() *protocol.ReplicationStatus { return want.Replication }
 			c.Pair = func() *protocol.PairStatus { return want.Pair }
 			c.IssuerProblems = func() []protocol.IssuerProblem { return want.Issuers }
+			c.CalledKeys = func() []protocol.CalledKey { return want.CalledKeys }
 			c.NonceUsage = func() protocol.LimitUsage { return want.Nonces }
 			c.Listeners = func() protocol.ListenerStatus { return want.Listeners }
 			c.Files = func() protocol.FileStatus { return want.Files }

@@ -112,6 +112,8 @@ type NodeStatus struct {
 	UnsafeTrusts uint64 `json:"unsafe_trusts,omitempty"`
 	// UnusableKeys counts the region's keys whose spec the node's build lacks.
 	UnusableKeys int `json:"unusable_keys,omitempty"`
+	// CalledKeys lists the deleted keys for which the node has rejected calls within the CalledKeyWindow.
+	CalledKeys []CalledKey `json:"called_keys,omitempty"`
 	// Nonces is the usage of the node's replay cache.
 	Nonces    LimitUsage     `json:"nonces,omitzero"`
 	Listeners ListenerStatus `json:"listeners,omitzero"`

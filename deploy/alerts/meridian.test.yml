@@ -1150,6 +1150,22 @@ tests:
               summary: "n1 cannot repair its corrupt state or snapshot"
               runbook_url: docs/runbooks/state-corrupt.md
 
+  - name: a deleted key that is still called alerts once for the region, until no node reports it
+    interval: 1m
+    input_series:
+      - { series: 'meridian_api_deleted_keys_called{job="called", instance="n1"}', values: "0 1x4 0x5" }
+      - { series: 'meridian_api_deleted_keys_called{job="called", instance="n2"}', values: "0 2x4 0x5" }
+      - { series: 'meridian_api_deleted_keys_called{job="unused", instance="n1"}', values: "0x11" }
+    alert_rule_test:
+      - alertname: MeridianDeletedKeyCalled
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: called }
+            exp_annotations:
+              summary: "called will destroy a key that is still called: undelete the key, or stop the caller"
+              runbook_url: docs/runbooks/deleted-key-called.md
+      - { alertname: MeridianDeletedKeyCalled, eval_time: 9m, exp_alerts: [] }
+
   - name: misdirected changes alert while they go on, but not after one command
     interval: 1m
     input_series:

@@ -10,6 +10,7 @@ import (
 	"meridian/cluster/audit"
 	"meridian/cluster/base/fairshare"
 	"meridian/cluster/node"
+	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
 )
@@ -33,6 +34,8 @@ type Call struct {
 	Record         *audit.PendingRecord // the audit record, which Wipe does not clear
 	Pending        string               // the value of protocol.HeaderPending, if any
 	LacksLease     bool                 // the call has failed because no lease covered a read
+
+	DeletedKeys map[crypto.KeyID]DeletedKeyCalls // see NoteRejection
 
 	// NewHome is set for a write in a region that has handed over, and names the partner. PredatesHandover is set if a
 	// paired user has sent that write on an older connection, and must repeat it on a new one.

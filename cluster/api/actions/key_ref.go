@@ -203,14 +203,14 @@ func (c *Call) findResolvedKey(v *store.View, id crypto.KeyID, action, alias str
 		}
 	}
 	if err := c.AuthorizeKey(v, action, id, alias); err != nil {
-		return nil, err
+		return nil, c.MarkDeletedKey(v, id, action, err)
 	}
 	k, err := c.LoadKey(v, id)
 	if err == nil && c.batch != nil {
 		err = c.rememberGrant(v, k, action)
 	}
 	if err != nil {
-		return k, err
+		return k, c.MarkDeletedKey(v, id, action, err)
 	}
 	return k, c.checkAliasIsCurrent(v, k, alias)
 }

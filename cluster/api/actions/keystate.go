@@ -54,6 +54,9 @@ func (c *Call) errKeyState(code string, k *store.Key) *wire.Error {
 	err.Details.KeyID = id
 	switch code {
 	case protocol.CodeRejectedPendingDeletion:
+		if c.needsKeyMaterial() {
+			err.DeletedKey = k
+		}
 		if since != "" {
 			err.Message = "Key " + id + " has been pending deletion" + since + " and will be deleted at " +
 				k.DeleteAt.UTC().Format(wire.TimeLayout) + "."

@@ -289,6 +289,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} found a new key version that failed its self-check before it was used"
           runbook_url: docs/runbooks/bad-key-version.md
+      - alert: MeridianDeletedKeyCalled
+        expr: max by (job) (max_over_time(meridian_api_deleted_keys_called[2m])) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.job }} will destroy a key that is still called: undelete the key, or stop the caller"
+          runbook_url: docs/runbooks/deleted-key-called.md
       - alert: MeridianExpiryNear
         expr: min by (job, kind) (meridian_expiry_timestamp_seconds > 0) <= time() + 30 * 86400
         labels: { severity: ticket }

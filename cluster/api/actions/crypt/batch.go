@@ -86,6 +86,7 @@ func runBatchOnView(ctx context.Context, c *actions.Call, work func(*batchCall) 
 		b.view = v
 		b.ciphers = map[versionCacheKey]cachedCipher{}
 		b.counts = rowCounts{}
+		b.DeletedKeys = nil
 		defer b.counts.record(c.Record)
 		defer func() { b.tags.Wipe() }() // the tags of this attempt
 		if err := c.RefreshCaller(v); err != nil {
@@ -226,6 +227,9 @@ func (b *batchCall) decryptRows(
 		if rejection == nil {
 			var err error
 			dataKey, rejection, err = b.decryptRow(&blob, encContext)
+			if rejection != nil {
+				err = b.NoteRejectedRow(b.view, blob.KeyID, encContext, rejection)
+			}
 			if err != nil {
 				return err
 			}

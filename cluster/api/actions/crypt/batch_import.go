@@ -95,8 +95,10 @@ func (b *batchCall) importRow(index int, id crypto.KeyID, canonical, dataKey []b
 	}
 	found, err := b.encryptionCipher(id, encContext)
 	switch {
-	case err != nil || found.err != nil:
-		return found.err, err
+	case err != nil:
+		return nil, err
+	case found.err != nil:
+		return found.err, b.NoteRejectedRow(b.view, id, encContext, found.err)
 	case len(dataKey) == 0 || len(dataKey) > protocol.MaxPlaintextBytes:
 		return wire.Invalid("data key", "it must contain 1 to "+actions.Decimal(protocol.MaxPlaintextBytes)+" bytes"), nil
 	case b.IsDryRun():

@@ -136,7 +136,7 @@ func findDecryptionKey(
 	cc *actions.CryptoCall, v *store.View, permission protocol.Permission,
 ) (*store.Key, crypto.Cipher, error) {
 	if err := checkBlobRegion(cc.Call, v, &cc.Blob); err != nil {
-		return nil, nil, err
+		return nil, nil, cc.MarkDeletedKey(v, cc.Blob.KeyID, permission.Action, err)
 	}
 	k, err := cc.FindKeyByID(v, cc.Blob.KeyID, permission.Action)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"meridian/cluster/protocol"
 	"meridian/cluster/protocol/errorkind"
+	"meridian/store"
 )
 
 // Error is an API error as the client receives it. It never contains a plaintext, a ciphertext or a secret, except that
@@ -20,6 +21,7 @@ type Error struct {
 	RetryAfter time.Duration         // if positive, sent as Retry-After in whole seconds
 	Details    protocol.ErrorDetails // for programs
 	Cause      Cause                 // for the audit log and ExplainRefusal; not sent with the error
+	DeletedKey *store.Key            // set if only this key's deletion has failed a cryptographic call; not sent
 }
 
 // Cause says which parameter was rejected, and why. Unlike a message, it is recorded and shown to other users, so it

@@ -46,6 +46,11 @@ func WriteKey(w io.Writer, k kms.Key) {
 		"not counted", gaps,
 	}
 	cliout.Fields(w, append(fields, regionFields(k)...)...)
+	if k.Use != nil {
+		for _, called := range k.Use.RejectedCalls {
+			_, _ = io.WriteString(w, "\n! "+cliout.Printable(kms.CalledKeyWarning(called))+"\n") // like Fields
+		}
+	}
 }
 
 // protectionText returns "protected", followed by the reason if there is one, or "" if deletion protection is off.

@@ -19,6 +19,7 @@ import (
 var templateFuncs = template.FuncMap{
 	"age":         formatAge,
 	"ago":         kms.FormatAgo,
+	"calledKey":   kms.CalledKeyWarning,
 	"callers":     auditCallers,
 	"count":       formatCount,
 	"date":        cliout.FormatDate,

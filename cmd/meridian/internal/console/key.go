@@ -47,6 +47,7 @@ func loadKey(ctx context.Context, f *frame) (page keyPage) {
 	}
 	if err == nil {
 		page.Key, err = f.session.Describe(ctx, f.Param("id"))
+		err = f.session.ExplainMissingKey(ctx, f.Param("id"), err)
 	}
 	if err != nil {
 		f.fail(err)

@@ -181,6 +181,14 @@ func (s *server) issuerProblems() []protocol.IssuerProblem {
 	return s.api.IssuerProblems()
 }
 
+// calledKeys returns the API server's report on deleted keys that are still called, or nil until it has started.
+func (s *server) calledKeys() []protocol.CalledKey {
+	if !s.serving.Load() {
+		return nil
+	}
+	return s.api.CalledKeys()
+}
+
 // nonceUsage returns the API server's report on nonces, or zero until that server has started.
 func (s *server) nonceUsage() protocol.LimitUsage {
 	if !s.serving.Load() {

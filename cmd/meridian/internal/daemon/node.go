@@ -50,6 +50,7 @@ func (s *server) clusterConfig(provider seal.Provider) node.Config {
 	c.Replication = s.replicationStatus
 	c.Pair = s.pairStatus
 	c.IssuerProblems = s.issuerProblems
+	c.CalledKeys = s.calledKeys
 	c.NonceUsage = s.nonceUsage
 	c.Listeners = s.listenerStatus
 	c.Files = s.fileStatus

@@ -3,6 +3,7 @@ package kms
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
@@ -74,6 +75,8 @@ type KeyUsage struct {
 	Patterns       []string       `json:"policies_by_pattern,omitempty"` // policies that match it by a wildcard
 	Withheld       []string       `json:"withheld,omitempty"`            // missing permissions that hid some data
 	UsageCoverage
+	// RejectedCalls has an entry for each region in which the key is pending deletion and still called.
+	RejectedCalls []protocol.CalledKey `json:"rejected_calls,omitempty" api:"-"`
 
 	Days []DailyCalls `json:"-"` // only KeyUsageByDay sets it
 }
@@ -201,12 +204,19 @@ func (c *Client) regionalKeyUsage(ctx context.Context, k Key, p params) (*KeyUsa
 	}
 	body, info, err := call[struct {
 		KeyUsage
-		Policies []policy
+		Policies      []policy
+		RejectedCalls string
 	}](ctx, c, protocol.ActionDescribeKeyUse, p)
 	if err != nil {
 		return nil, err
 	}
 	u := &body.KeyUsage
+	if body.RejectedCalls != "" {
+		u.RejectedCalls = make([]protocol.CalledKey, 1)
+		if err := json.Unmarshal([]byte(body.RejectedCalls), &u.RejectedCalls[0]); err != nil {
+			return nil, fmt.Errorf("the response to DescribeKeyUse is malformed: %w", err)
+		}
+	}
 	k.Region = cmp.Or(info.Region, k.Region) // the other region may have described the key
 	u.adjustCoverage(k)
 	for _, policy := range body.Policies {

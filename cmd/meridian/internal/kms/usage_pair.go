@@ -134,6 +134,7 @@ func (u *KeyUsage) add(other *KeyUsage) {
 	u.LastUse.add(other.LastUse)
 	u.UsageCoverage.add(other.UsageCoverage)
 	u.Calls += other.Calls
+	u.RejectedCalls = append(u.RejectedCalls, other.RejectedCalls...)
 	u.Days = append(u.Days, other.Days...)
 	u.Withheld = appendNew(u.Withheld, other.Withheld...)
 	for i := range u.Versions {

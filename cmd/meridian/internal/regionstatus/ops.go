@@ -198,6 +198,7 @@ func statusFromOps(statuses ...*protocol.OpsStatus) Status {
 	view.addConflicts(members)
 	view.addPairStatus(members, summary.leader)
 	view.addReplicationStatus(members, summary.leader)
+	view.addCalledKeys(members)
 	view.addKeyringStatus(members, summary.leader, time.Now())
 	view.addIssuerProblems(members)
 	view.addUnsafeTrusts(members)

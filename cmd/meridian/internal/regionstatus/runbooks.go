@@ -23,6 +23,7 @@ const (
 	runbookAliasConflict  Runbook = "alias-conflict"
 	runbookAudit          Runbook = "audit-trail"
 	runbookBackups        Runbook = "backups-fail"
+	runbookCalledKey      Runbook = "deleted-key-called"
 	runbookCertificate    Runbook = "certificate-ends"
 	runbookClocks         Runbook = "clocks-disagree"
 	runbookDiskFailing    Runbook = "disk-failing"

@@ -47,6 +47,8 @@ type Status struct {
 	Replication *Replication `json:"replication,omitempty"` // nil without links and replicated keys, or if unknown
 	Keyring     *Keyring     `json:"keyring,omitempty"`     // nil if unknown
 
+	CalledKeys []protocol.CalledKey `json:"called_keys,omitempty"` // the soonest loss first
+
 	StoredKeys []StoredKey `json:"stored_access_keys,omitempty"` // of other regions, on the host of this command
 
 	unknownAdvice string // how to find out the facts in Unknown

@@ -60,9 +60,9 @@ func newKeyDescribeCommand(v *cli.APICommand) *cobra.Command {
 		Example: `  meridian key describe alias/payments`,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
-		_, k, err := s.Find(ctx, key)
+		ref, k, err := s.Find(ctx, key)
 		if err != nil {
-			return err
+			return s.ExplainMissingKey(ctx, ref, err)
 		}
 		k.AWSARN = protocol.ToAWSARN(k.ARN)
 		k.Aliases, err = s.KeyAliases(ctx, k.ID)
