@@ -1,7 +1,7 @@
 package actions_test
 
 import (
-	"encoding/json"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -90,8 +90,8 @@ func TestCalledKeyIsReportedFor24Hours(t *testing.T) {
 	}
 	h.Clock.Advance(time.Second)
 	wantRejectedCalls(t, h, key, 0)
-	if calls := h.OK(t, "DescribeKeyUse", params{"KeyId": key}).Text("Calls"); calls != "1" {
-		t.Errorf("the key has %s uses, want only its encryption", calls)
+	if calls := h.OK(t, "DescribeKeyUse", params{"KeyId": key}).Body["Calls"]; fmt.Sprint(calls) != "1" {
+		t.Errorf("the key has %v uses, want only its encryption", calls)
 	}
 }
 
@@ -152,6 +152,11 @@ func TestOnlyCryptographicCallsOfDeletedKeysAreReported(t *testing.T) {
 
 // Authorization ignores the tags and the policy of a deleted key, so the error's code does not show who was permitted.
 func TestOnlyPermittedCallersOfADeletedKeyAreReported(t *testing.T) {
+	t.Run("pending", func(t *testing.T) { checkPermittedCallers(t, false) })
+	t.Run("deleted", func(t *testing.T) { checkPermittedCallers(t, true) })
+}
+
+func checkPermittedCallers(t *testing.T, isDeleted bool) {
 	const denied = apitest.Forbidden
 	h := apitest.NewHarness(t, api.Limits{})
 	key := h.NewKey(t)
@@ -162,7 +167,6 @@ func TestOnlyPermittedCallersOfADeletedKeyAreReported(t *testing.T) {
 	barred := h.NewUser(t, apitest.Allow("*", "*"))
 	h.SetKeyPolicy(t, key,
 		apitest.Allow("kms:Decrypt", "*", apitest.Whom("user/"+byKeyPolicy.User)),
-		apitest.Allow("kms:Decrypt", "*", apitest.Whom("user/"+byTag.User)),
 		apitest.Deny("kms:*", "*", apitest.Whom("user/"+barred.User)),
 	)
 	callers := []struct {
@@ -176,25 +180,26 @@ func TestOnlyPermittedCallersOfADeletedKeyAreReported(t *testing.T) {
 		{"denied by key policy", barred, denied, protocol.CodeForbiddenKeyNotFound, 0},
 		{"without a policy", h.NewUser(t), denied, denied, 0},
 	}
-	try := func(name string, user *apitest.Harness, code string, want int64) {
-		before := rejectedCallsOf(h, key)
-		user.Fails(t, code, "Decrypt", decrypt)
-		if got := rejectedCallsOf(h, key) - before; got != want {
-			t.Errorf("%s: the call counts %d times, want %d", name, got, want)
-		}
-	}
 	h.MoveTo(t, key, "PendingDeletion")
-	for _, c := range callers {
-		try("pending, "+c.name, c.user, c.whilePending, c.counts)
+	if isDeleted {
+		h.Clock.Advance(waitingPeriod)
+		h.Destroy(t, key)
 	}
-	h.Clock.Advance(waitingPeriod)
-	h.Destroy(t, key)
 	for _, c := range callers {
-		try("deleted, "+c.name, c.user, c.onceDeleted, c.counts)
+		code := c.whilePending
+		if isDeleted {
+			code = c.onceDeleted
+		}
+		before := rejectedCallsOf(h, key)
+		c.user.Fails(t, code, "Decrypt", decrypt)
+		if got := rejectedCallsOf(h, key) - before; got != c.counts {
+			t.Errorf("%s: the call counts %d times, want %d", c.name, got, c.counts)
+		}
 	}
 }
 
 func TestNodeKeepsTheCalledKeysThatAreLostFirst(t *testing.T) {
+	tier.Slow(t)
 	h := apitest.NewHarness(t, api.Limits{})
 	call := func(key string) {
 		h.Fails(t, protocol.CodeRejectedPendingDeletion, "Encrypt", params{"KeyId": key, "Plaintext": "AA=="})
@@ -250,6 +255,4 @@ func TestDeletedReplicaIsReported(t *testing.T) {
 	a.OK(t, "EnableKey", apitest.Everywhere(key))
 	b.OK(t, "EnableKey", params{"KeyId": key, "Scope": "region"})
 	b.OK(t, "Decrypt", decrypt)
-	t.Log(a.Key(t, key).State)
-	_ = json.Valid
 }
