@@ -19,6 +19,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/node"
 	"meridian/cluster/node/clustertest"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/sockettest"
 	"meridian/cmd/meridian/internal/target"
@@ -40,13 +41,20 @@ type testRegion struct {
 
 func startRegion(t *testing.T) *testRegion {
 	t.Helper()
+	var started atomic.Pointer[api.Server]
 	// On a busy machine, the node's read lease could expire. The console's overview page would then retry a call, which
 	// would upset the tests that count calls.
-	keepLease := func(_ int, c *node.Config) {
+	configure := func(_ int, c *node.Config) {
 		c.Timing.Lease = time.Minute
 		c.Timing.LeaseRenewal = 100 * time.Millisecond
+		c.CalledKeys = func() []protocol.CalledKey {
+			if server := started.Load(); server != nil {
+				return server.CalledKeys()
+			}
+			return nil
+		}
 	}
-	nodes := clustertest.New(t, clustertest.Options{Nodes: 1, Region: regionID, Configure: keepLease})
+	nodes := clustertest.New(t, clustertest.Options{Nodes: 1, Region: regionID, Configure: configure})
 	root, err := access.NewRoot(clustertest.Account, access.RootKey{ID: "root", Secret: []byte(rootSecret)})
 	must.OK(t, err)
 	server, err := api.New(api.Config{
@@ -59,6 +67,7 @@ func startRegion(t *testing.T) *testRegion {
 	})
 	must.OK(t, err)
 	t.Cleanup(server.Close)
+	started.Store(server)
 	node := httptest.NewUnstartedServer(nil)
 	node.Config = server.HTTPServer()
 	node.Start()

@@ -242,6 +242,23 @@ func TestPagesExplainErrorsAndEmptyLists(t *testing.T) {
 	}
 }
 
+func TestPagesWarnOfADeletedKeyThatIsStillCalled(t *testing.T) {
+	r := startRegion(t)
+	id := r.createKey(t, "needed")
+	r.kms(t, "ScheduleKeyDeletion", "KeyId", id, "PendingWindowInDays", "7")
+	if _, err := r.CallRaw(t.Context(), "Encrypt", params("KeyId", id, "Plaintext", "AA=="), nil); err == nil {
+		t.Fatal("a key that is pending deletion has encrypted")
+	}
+	b := logIn(t, startConsole(t, Region{ID: regionID, Session: r.Session}))
+	for _, path := range []string{"", "key?id=" + id} {
+		b.shows(t, path, http.StatusOK,
+			id+" is pending deletion but still called: 1 call was rejected",
+			"meridian key undelete "+id,
+			"runbooks#deleted-key-called",
+		)
+	}
+}
+
 func TestOnlyARegionWithABackupIsHealthy(t *testing.T) {
 	lacking := health{"Serving, without a backup", "warn"}
 	for name, c := range map[string]struct {
