@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -177,6 +178,35 @@ func TestSearchNamesATableThatChangesAgain(t *testing.T) {
 		}
 		if !slices.Contains(s.found, "z_last") {
 			s.t.Error("the table was not read afterwards")
+		}
+	})
+}
+
+// Each listing races with the job, in which the catalog can show a table that no longer exists.
+func TestSearchPassesBesideAScratchTable(t *testing.T) {
+	eachSearchTest(t, func(s *searchTest) {
+		running, stop := context.WithCancel(s.t.Context())
+		var job sync.WaitGroup
+		defer job.Wait()
+		defer stop()
+		job.Go(func() {
+			for running.Err() == nil {
+				for _, statement := range []string{"DROP TABLE IF EXISTS z_other", "CREATE TABLE z_other (v text)"} {
+					if _, err := s.db.ExecContext(s.t.Context(), statement); err != nil {
+						s.t.Error(err)
+						return
+					}
+				}
+			}
+		})
+		for range 20 {
+			c, err := s.search(nil)
+			if e, ok := errors.AsType[*Error](err); ok && e.Transient && strings.Contains(err.Error(), "still unread") {
+				continue // only the last listing has shown the table
+			}
+			if err != nil || len(c.Hidden) > 0 {
+				s.t.Errorf("got %v and unreadable %v, want neither", err, c.Hidden)
+			}
 		}
 	})
 }

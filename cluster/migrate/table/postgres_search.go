@@ -25,7 +25,7 @@ SELECT n.nspname, c.relname, format('%I.%I', n.nspname, c.relname), c.oid::regcl
 	NOT c.relispartition AND EXISTS (SELECT FROM pg_constraint WHERE conrelid = c.oid AND contype = 'p' AND a.attnum = ANY (conkey)),
 	COALESCE(e.typlen, t.typlen) BETWEEN 1 AND $1::int - 1 OR t.typcategory IN ('N', 'I')
 		OR t.oid IN ('varchar'::regtype, 'bpchar'::regtype) AND a.atttypmod - 4 BETWEEN 1 AND $1::int - 1,
-	has_column_privilege(c.oid, a.attnum, 'SELECT')
+	has_column_privilege(c.oid, a.attnum, 'SELECT') IS NOT FALSE -- NULL if it has just been dropped, as its scan will show
 FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace JOIN pg_attribute AS a ON a.attrelid = c.oid
 	JOIN pg_type AS t ON t.oid = a.atttypid LEFT JOIN pg_type AS e ON e.oid = t.typelem AND t.typcategory = 'A'
 	LEFT JOIN pg_class AS root ON c.relispartition AND root.oid = pg_partition_root(c.oid)
@@ -36,7 +36,8 @@ WHERE CASE
 	WHEN NOT c.relispartition OR c.relkind = 'f' THEN TRUE
 	WHEN EXISTS (SELECT FROM pg_inherits AS i WHERE inhrelid = c.oid AND to_jsonb(i) @> '{"inhdetachpending": true}') THEN TRUE
 	ELSE c.relkind = 'r' AND has_column_privilege(c.oid, a.attnum, 'SELECT') AND (row_security_active(root.oid)
-		OR NOT has_column_privilege(root.oid, a.attname::text, 'SELECT') OR NOT has_schema_privilege(root.relnamespace, 'USAGE')
+		OR NOT has_schema_privilege(root.relnamespace, 'USAGE') OR NOT (SELECT has_column_privilege(attrelid, attnum, 'SELECT')
+			FROM pg_attribute WHERE attrelid = root.oid AND attname = a.attname)
 		OR root.oid IN (SELECT pg_partition_root(oid) FROM pg_class
 			WHERE relispartition AND (relkind = 'f' OR relpersistence = 'u' AND pg_is_in_recovery())))
 	END

@@ -126,11 +126,11 @@ func scanPostgres(ctx context.Context, conn *pgconn.PgConn, t *SearchedTable, do
 	return nil
 }
 
-// checkQueue looks twice for a session that waits for one of the search's locks on a table. That needs no privilege,
-// and also finds the recovery of a replica.
+// checkQueue looks twice for a process that waits for one of the search's locks on a table. That needs no privilege.
+// pg_blocking_pids would not show the recovery of a replica, behind which queries queue too.
 func (tx *postgresSearchTx) checkQueue(ctx context.Context) error {
-	const query = `SELECT EXISTS (SELECT FROM pg_locks
-WHERE CASE WHEN NOT granted AND locktype = 'relation' THEN $1::int = ANY (pg_blocking_pids(pid)) END)`
+	const query = `SELECT EXISTS (SELECT FROM pg_locks WHERE locktype = 'relation' GROUP BY database, relation
+HAVING bool_or(granted AND pid = $1) AND bool_or(NOT granted AND mode = 'AccessExclusiveLock'))`
 	var isWaiting bool
 	if err := tx.pool.QueryRowContext(ctx, query, tx.pid).Scan(&isWaiting); err != nil || !isWaiting {
 		return err

@@ -23,7 +23,7 @@ func (s *Search) readTables(parent context.Context, visit Visitor, isSnapshot bo
 	if err != nil {
 		return wrapError(s.db, "starting the search", err)
 	}
-	defer discard(conn)
+	defer discard(parent, conn)
 	tx, err := s.db.beginSearch(parent, conn, isSnapshot)
 	if err != nil {
 		return wrapError(s.db, "starting the search", err)
@@ -52,7 +52,7 @@ func (s *Search) readTables(parent context.Context, visit Visitor, isSnapshot bo
 			s.noteRefusal(t)
 		case class.isTransient():
 			return &Error{Op: "searching " + t.Name, Transient: true, err: fmt.Errorf(
-				"%w. An outage, a lock or a replica's recovery has ended the search; repeat the command", err,
+				"%w. An outage, a long pause, a lock or a replica's recovery has ended the search; repeat the command", err,
 			)}
 		default:
 			return &Error{Op: "searching " + t.Name, err: err}
@@ -61,8 +61,12 @@ func (s *Search) readTables(parent context.Context, visit Visitor, isSnapshot bo
 	return nil
 }
 
-// discard closes a connection instead of returning it to the pool, which ends its transaction and its settings.
-func discard(conn *sql.Conn) {
+// discard closes a connection instead of returning it to the pool, which ends its settings. It first ends the
+// transaction, so that a pooler can keep its own connection to the server.
+func discard(ctx context.Context, conn *sql.Conn) {
+	ctx, cancel := context.WithTimeout(ctx, idleTimeout)
+	defer cancel()
+	_, _ = conn.ExecContext(ctx, "ROLLBACK")                   // if that fails, closing ends the transaction
 	_ = conn.Raw(func(any) error { return driver.ErrBadConn }) // it returns that error, or that conn is closed
 }
 
