@@ -45,6 +45,8 @@ type compressed struct {
 	at     int // how far the decompressor has read
 	isLast bool
 
+	hasMatch bool // in the content of the current stream
+
 	resume func() (struct{}, bool) // runs the decompressor, and reports whether it needs more input; nil between streams
 	wait   func(struct{}) bool
 }
@@ -146,14 +148,14 @@ func (f *compression) index(data []byte, from, to int) int {
 // searchStream searches the content of a stream, and decides where the search of the input goes on.
 func (c *compressed) searchStream(format *compression) {
 	start := c.at
-	matches := c.value.matches
+	c.hasMatch = false
 	size, err := c.decompress(format)
 	if size > 0 && errors.Is(err, zstd.ErrMagicMismatch) { // other data follows the last frame
 		c.at -= maxMagicBytes
 		err = nil
 	}
-	c.content.end()
-	if c.value.matches > matches {
+	c.noteMatches(c.content.end)
+	if c.hasMatch {
 		c.passed = max(c.passed, c.at)
 		c.next = max(c.next, c.at)
 	} else {
@@ -184,12 +186,19 @@ func (c *compressed) decompress(format *compression) (size int, err error) {
 		n, err = d.reader.Read(d.buffer[:])
 		c.value.expanded += int64(n)
 		size += n
-		c.content.write(d.buffer[:n])
+		c.noteMatches(func() { c.content.write(d.buffer[:n]) })
 	}
 	if err == io.EOF && size > 0 {
 		return size, nil
 	}
 	return size, err
+}
+
+// noteMatches runs a step of the content's search. Other layers find matches between the steps.
+func (c *compressed) noteMatches(step func()) {
+	before := c.value.matches
+	step()
+	c.hasMatch = c.hasMatch || c.value.matches > before
 }
 
 // unread returns the input that the decompressor has not read, and waits for some. It is empty at the end.

@@ -182,3 +182,14 @@ func TestShortEscapesOfMySQL(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+// The false stream, whose header announces a long extra field, is still open when another layer finds the first
+// ciphertext. That match must not count as one in its content.
+func TestMatchBesideAnOpenStreamHidesNoOther(t *testing.T) {
+	blob, _ := newGenerator(13).blob()
+	falseStream := slices.Concat([]byte("\x1f\x8b\x08\x04\x00\x00\x00\x00\x00\x03\xff\xff"), blob)
+	value := slices.Concat([]byte(standard(falseStream)), blob)
+	if got := scan(value, 1); len(got) != 2 {
+		t.Errorf("got %d ciphertexts, want 2", len(got))
+	}
+}
