@@ -336,7 +336,8 @@ func TestSearchReadsSmallTablesWithoutTransactions(t *testing.T) {
 			if engine == "Aria" && isMySQL() {
 				t.Skip("only MariaDB has this engine")
 			}
-			s.do("DROP TABLE a_first", "CREATE TABLE a_first (v varchar(10000)) ENGINE "+engine, "INSERT INTO a_first VALUES (NEEDLE)")
+			s.do("DROP TABLE a_first", "CREATE TABLE a_first (v varchar(10000)) ENGINE "+engine)
+			s.do("INSERT INTO a_first VALUES (NEEDLE)")
 			for range 8 { // more than a socket's buffers
 				s.do("INSERT INTO a_first SELECT REPEAT('x', 10000) FROM a_first")
 			}

@@ -15,6 +15,7 @@ import (
 	"net/url"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -86,14 +87,16 @@ var hidingPlaces = map[string][]hidingPlace{
 }
 
 // drawEncoding returns a ciphertext as some application might store it.
-func drawEncoding(t testing.TB, random *rand.Rand, blob []byte, isBinary bool) []byte {
+func drawEncoding(t testing.TB, random *rand.Rand, blob []byte, place hidingPlace) []byte {
 	if random.IntN(3) > 0 {
-		for {
-			if e := migratetest.Encodings[random.IntN(len(migratetest.Encodings))]; e.IsText || isBinary {
-				t.Logf("drew the encoding %q", e.Name)
-				return e.Encode(blob)
-			}
-		}
+		fitting := slices.DeleteFunc(slices.Clone(migratetest.Encodings), func(e migratetest.Encoding) bool {
+			// A census undoes three levels of escapes, and a JSON document or an array adds one.
+			isTooDeep := place.value != "?" && strings.HasSuffix(e.Name, "in JSON twice")
+			return isTooDeep || !e.IsText && !place.isBinary
+		})
+		e := fitting[random.IntN(len(fitting))]
+		t.Logf("drew the encoding %q", e.Name)
+		return e.Encode(blob)
 	}
 	text := base64.StdEncoding.EncodeToString(blob)
 	forms := []string{
@@ -101,7 +104,7 @@ func drawEncoding(t testing.TB, random *rand.Rand, blob []byte, isBinary bool) [
 		"token=" + url.QueryEscape(text), base64.StdEncoding.EncodeToString([]byte(`{"edk":"` + text + `"}`)),
 		"Dear reader, the key is\n" + text[:64] + "\n" + text[64:] + "\nRegards",
 	}
-	if isBinary {
+	if place.isBinary {
 		var packed bytes.Buffer
 		w := gzip.NewWriter(&packed)
 		if _, err := io.WriteString(w, strings.Repeat(text, 2)); err != nil || w.Close() != nil {
@@ -138,7 +141,7 @@ func TestRetireFindsAPlantedCiphertext(t *testing.T) {
 			for id, planted := 0, random.IntN(10); id < 10; id++ {
 				value := bytes.Repeat([]byte("Lorem ipsum dolor sit amet. "), id)
 				if id == planted {
-					value = drawEncoding(t, random, blob, place.isBinary)
+					value = drawEncoding(t, random, blob, place)
 				}
 				var parameter any = string(value)
 				if strings.Contains(place.columnType, "bytea") || place.isBinary {
