@@ -45,6 +45,8 @@ func classifyCommon(err error) errorClass {
 		return classFatal
 	case errors.Is(err, errReadOnly):
 		return classReadOnly
+	case errors.Is(err, errChanged):
+		return classConflict
 	case errors.Is(err, errMalformed):
 		return classRow
 	case errors.Is(err, errRowSecurity):

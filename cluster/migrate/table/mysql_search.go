@@ -44,30 +44,31 @@ func (m *mySQL) readCatalog(ctx context.Context, c *Coverage, named *layout) (ta
 }
 
 // listSchema returns the tables of a schema, and adds their size to c. The catalog has no snapshot, and shows no columns
-// for a table that is being dropped or renamed. So listSchema asks again before it calls such a table unreadable.
+// for a table that is being dropped or renamed. listSchema then returns errChanged, so that the listing is retried.
 func (m *mySQL) listSchema(ctx context.Context, c *Coverage, schema string) ([]catalogTable, error) {
-	const tries = 5
-	for try := 1; ; try++ {
-		tables, size, err := m.listTables(ctx, schema)
-		if err == nil {
-			err = m.listColumns(ctx, schema, tables)
+	tables, size, err := m.listTables(ctx, schema)
+	if err == nil {
+		err = m.listColumns(ctx, schema, tables)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for i, t := range tables {
+		if t.columns != nil && t.hidden != reasonUndescribed {
+			continue
 		}
-		if err != nil {
+		err := explain(ctx, m.pool, "SELECT 1 FROM "+t.quoted+" WHERE FALSE")
+		switch serverErr, ok := errors.AsType[*mysql.MySQLError](err); {
+		case err == nil, ok && serverErr.Number == errorNoSuchTable:
+			return nil, fmt.Errorf("%s: %w", t.quoted, errChanged)
+		case !ok, m.classify(err).isTransient():
 			return nil, err
 		}
-		isComplete := true
-		for i, t := range tables {
-			if t.columns == nil || t.hidden == reasonUndescribed {
-				tables[i].hidden = reasonUndescribed
-				tables[i].from = ""
-				isComplete = false
-			}
-		}
-		if isComplete || try == tries {
-			c.Bytes += size
-			return tables, nil
-		}
+		tables[i].hidden = reasonUndescribed // the user may not read it, or it is damaged
+		tables[i].from = ""
 	}
+	c.Bytes += size
+	return tables, nil
 }
 
 const reasonUndescribed = "the server does not describe it to this user"
