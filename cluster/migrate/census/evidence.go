@@ -41,7 +41,9 @@ func (t *Totals) Unreadable() int64 { return t.UnknownRows + t.UnreadPlaces }
 var NotCovered = []string{
 	"other files and databases, backups, queues and caches",
 	"ciphertexts inside encrypted data, or compressed in another way than with zlib, gzip or zstd",
-	"ciphertexts in any other encoding than Base64, hexadecimal, lists of numbers, backslash escapes and Latin-1 text",
+	"compressed data inside PNG or PDF, or that was then escaped or written as Latin-1 text",
+	"ciphertexts in any other encoding than Base64, hexadecimal, lists of decimal numbers, backslash escapes " +
+		"and Latin-1 text",
 	"ciphertexts in a database's schema, such as in a column's default, a view or a function",
 	"ciphertexts that were written, or moved to another table, after the search began",
 }

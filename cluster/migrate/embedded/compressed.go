@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"regexp"
 	"slices"
 
 	"github.com/klauspost/compress/zstd"
@@ -27,7 +28,7 @@ const (
 
 // imageMarks precede the compressed parts of PNG and PDF. Those are not searched, because an ordinary blank page would
 // exceed the limit on expansion.
-var imageMarks = []string{"IDAT", "stream\n", "stream\r\n"}
+var imageMarks = regexp.MustCompile(`(IDAT|[>\s]stream\r?\n)$`)
 
 // compressed finds compressed streams at any offset, and searches their content. It passes all bytes on, except a
 // stream whose content had a match, because that stream can show the same ciphertext again.
@@ -137,8 +138,7 @@ func (f *compression) index(data []byte, from, to int) int {
 		follows := func(magic string) bool {
 			return from+len(magic) <= len(data) && data[from+1] == magic[1] && string(data[from:][:len(magic)]) == magic
 		}
-		precedes := func(mark string) bool { return bytes.HasSuffix(data[:from], []byte(mark)) }
-		if slices.ContainsFunc(f.magics, follows) && !slices.ContainsFunc(imageMarks, precedes) {
+		if slices.ContainsFunc(f.magics, follows) && !imageMarks.Match(data[max(0, from-behindBytes):from]) {
 			return from
 		}
 	}

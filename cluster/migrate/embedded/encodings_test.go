@@ -117,6 +117,8 @@ func TestDamagedOrOversizedCompressedData(t *testing.T) {
 		"cut zstd after a version": {slices.Concat([]byte{2}, cut("zstd")), 1, rowfile.ErrInputCorrupt},
 		"cut gzip in other data":   {slices.Concat(g.bytes(99), cut("gzip")), 1, nil},
 		"a bomb in a JSON field":   {[]byte(`{"a long name before the value": "` + standard(bomb) + `"}`), 1, rowfile.ErrExpansion},
+		"a blank page":             {slices.Concat([]byte("%PDF-1.7 <<>>\nstream\r\n"), bomb, blob), 1, nil},
+		"a bomb after a MIME type": {slices.Concat([]byte("application/octet-stream\n"), bomb), 1, rowfile.ErrExpansion},
 		"a blank image":            {slices.Concat([]byte("\x89PNG IDAT"), bomb, blob), 1, nil},
 	} {
 		found := 0

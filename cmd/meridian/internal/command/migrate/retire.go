@@ -74,7 +74,9 @@ type retireFlags struct {
 	tags       []string
 	unreadable bool
 	allowInUse bool
-	days       int
+	// checksPending is --check-pending: no key that is pending deletion counts as a departed tenant's.
+	checksPending bool
+	days          int
 
 	command *cli.APICommand
 	mu      sync.Mutex              // guards the next fields, and the opening of another region, which may refresh a login
@@ -109,10 +111,10 @@ needed or in use, none is deleted. The command reports each key, and can be
 repeated. An earlier deletion keeps its date, which is a failure if that is later
 than --pending-days. If your credentials do not reach the home region of some keys,
 those fail and the others are deleted: repeat the command in that region. A key
-that is already pending deletion and still has ciphertexts is only reported. But
-if all keys are pending deletion, --dry-run fails for it, as for a single key. So
-the statement's command, which names the retired keys, notices a ciphertext that
-has come back.
+that is already pending deletion and still has ciphertexts is only reported. It
+fails, as a single key does, with --check-pending, or in a dry run in which all
+keys are pending deletion. The statement's command names the retired keys and has
+that flag, so it notices a ciphertext that has come back.
 
 --tag needs kms:ListKeys, and kms:ListResourceTags on all keys. It selects this
 region's keys, so it misses the partner's --local keys.
@@ -174,6 +176,9 @@ searched like the rest of the database, unless --exclude matches the column.
 		"continue although some values are unknown or some places cannot be read; they may need the version",
 	)
 	fl.BoolVar(&f.allowInUse, "allow-in-use", false, "delete the key even if it was used since the census began")
+	fl.BoolVar(
+		&f.checksPending, "check-pending", false, "in a set, also fail if a key that is already pending deletion is needed",
+	)
 	fl.IntVar(
 		&f.days, "pending-days", f.days,
 		"days until the key is deleted; 7 to 366",

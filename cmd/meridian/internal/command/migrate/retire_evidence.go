@@ -89,6 +89,9 @@ var repeatedFlags = []string{
 // nothing.
 func (f *retireFlags) repeatCommand(c *cobra.Command, keys, tags []string) string {
 	words := slices.Concat([]string{"meridian", "key", "retire"}, keys, []string{"--dry-run"})
+	if f.checksPending {
+		words = append(words, "--check-pending")
+	}
 	for _, tag := range tags {
 		words = append(words, "--tag", tag)
 	}

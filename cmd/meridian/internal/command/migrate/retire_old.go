@@ -18,6 +18,9 @@ const oldVersions = "old"
 // checkOldVersions runs `meridian key retire --version old`. It fails if a ciphertext needs an old version of one of
 // the keys, and changes nothing.
 func checkOldVersions(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlags, refs []string) error {
+	if f.checksPending {
+		return clierr.UsageError("--check-pending cannot be combined with --version old, which only reports such keys")
+	}
 	set, err := s.FindKeys(ctx, refs, f.tags)
 	if err != nil {
 		return err

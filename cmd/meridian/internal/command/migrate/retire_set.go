@@ -92,9 +92,10 @@ func retireSet(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireF
 			all.Ciphertexts += k.Ciphertexts
 		}
 		// With nothing left to retire, a dry run repeats the check of an earlier retirement.
-		isRepetition := f.DryRun && !slices.ContainsFunc(each, func(r *retirement) bool { return r.pendingUntil == "" })
+		allArePending := !slices.ContainsFunc(each, func(r *retirement) bool { return r.pendingUntil == "" })
+		checksPending := f.checksPending || f.DryRun && allArePending
 		set.Each(ctx, func(i int, k *cli.SetKey) error {
-			if each[i].isLeftPending() && !isRepetition {
+			if each[i].isLeftPending() && !checksPending {
 				return nil
 			}
 			return cmp.Or(each[i].checkNoCiphertext(), checkDeletable(k.Key))
@@ -106,6 +107,7 @@ func retireSet(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireF
 			return cmp.Or(s.Value(retiredSet{*set, all.Statement}, func(io.Writer) {}), err)
 		}
 		if ids := unneededKeys(each); len(ids) > 0 {
+			f.checksPending = true
 			e.Repeat = f.repeatCommand(c, ids, nil)
 		}
 		preview = append([]string{"  census", all.censusSummary()}, preview...)
