@@ -7,7 +7,7 @@ import (
 )
 
 // postgresCatalog lists the columns of all tables. Only fixed-length types, numbers, addresses and small varchars are
-// too short, so an unknown type is searched.
+// too short, so an unknown type is searched. So is an array of integers, which may be bytes.
 //
 // A partition is read through its root, because a grant on the root does not extend to it. It is listed by itself only
 // if it is foreign, if it is being detached, or if the user may read more of it than of the root. The latter includes a
@@ -23,7 +23,8 @@ SELECT n.nspname, c.relname, format('%I.%I', n.nspname, c.relname), c.oid::regcl
 	row_security_active(c.oid), CASE WHEN NOT has_schema_privilege(n.oid, 'USAGE') THEN quote_ident(n.nspname) ELSE '' END,
 	a.attname, t.typsend = 'byteasend'::regproc, t.typcategory = 'N',
 	NOT c.relispartition AND EXISTS (SELECT FROM pg_constraint WHERE conrelid = c.oid AND contype = 'p' AND a.attnum = ANY (conkey)),
-	COALESCE(e.typlen, t.typlen) BETWEEN 1 AND $1::int - 1 OR t.typcategory IN ('N', 'I')
+	COALESCE(e.typlen, t.typlen) BETWEEN 1 AND $1::int - 1 AND COALESCE(e.typname, '') NOT IN ('int2', 'int4', 'int8')
+		OR t.typcategory IN ('N', 'I')
 		OR t.oid IN ('varchar'::regtype, 'bpchar'::regtype) AND a.atttypmod - 4 BETWEEN 1 AND $1::int - 1,
 	has_column_privilege(c.oid, a.attnum, 'SELECT') IS NOT FALSE -- NULL if it has just been dropped, as its scan will show
 FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace JOIN pg_attribute AS a ON a.attrelid = c.oid

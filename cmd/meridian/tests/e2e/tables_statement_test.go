@@ -52,6 +52,14 @@ func TestRetireSaysWhatItHasSearched(t *testing.T) {
 	want(u.run(clierr.ExitOK, "key", "census", "--db", u.url(), "--output", "json"), token)
 	u.exec("DELETE FROM sessions")
 
+	// An array of integers can hold bytes, although each of its elements is short.
+	for _, element := range []string{"smallint", "integer", "bigint"} {
+		u.exec(fmt.Sprintf("CREATE TABLE lists AS SELECT ARRAY%s::%s[] AS v",
+			strings.ReplaceAll(fmt.Sprint(blob), " ", ","), element))
+		want(check(clierr.ExitVerification), "first in public.lists.v")
+		u.exec("DROP TABLE lists")
+	}
+
 	// The safest way out comes first.
 	u.exec("CREATE USER reader")
 	u.exec("GRANT SELECT ON app_keys TO reader")
