@@ -31,9 +31,8 @@ FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace JOIN pg_attr
 	JOIN pg_type AS t ON t.oid = a.atttypid LEFT JOIN pg_type AS e ON e.oid = t.typelem AND t.typcategory = 'A'
 	LEFT JOIN pg_class AS root ON c.relispartition AND root.oid = pg_partition_root(c.oid)
 	LEFT JOIN partitions ON partitions.root = c.oid
-WHERE CASE
-	WHEN c.relkind NOT IN ('r', 'p', 'm', 'f') OR a.attnum < 1 OR a.attisdropped OR NOT c.relispopulated
-		OR c.relpersistence = 't' OR n.nspname IN ('pg_catalog', 'information_schema') THEN FALSE
+WHERE c.relkind IN ('r', 'p', 'm', 'f') AND c.relispopulated AND a.attnum > 0 AND CASE
+	WHEN a.attisdropped OR c.relpersistence = 't' OR n.nspname IN ('pg_catalog', 'information_schema') THEN FALSE
 	WHEN NOT c.relispartition OR c.relkind = 'f' THEN TRUE
 	WHEN EXISTS (SELECT FROM pg_inherits AS i WHERE inhrelid = c.oid AND to_jsonb(i) @> '{"inhdetachpending": true}') THEN TRUE
 	ELSE c.relkind = 'r' AND has_column_privilege(c.oid, a.attnum, 'SELECT') AND (row_security_active(root.oid)
@@ -52,8 +51,9 @@ func (p *postgres) readCatalog(ctx context.Context, c *Coverage, _ *layout) (tab
 	if err != nil {
 		return nil, err
 	}
-	if p.pool.QueryRowContext(ctx, "SELECT pg_database_size(current_database())").Scan(&c.Bytes) != nil {
-		c.Bytes = -1 // the size is only for information
+	// The size is only for information, and the server visits every file for it, so the first listing is enough.
+	if c.Bytes == 0 && p.pool.QueryRowContext(ctx, "SELECT pg_database_size(current_database())").Scan(&c.Bytes) != nil {
+		c.Bytes = -1
 	}
 	err = eachRow(ctx, p.pool, func(rows *sql.Rows) error {
 		var t catalogTable
