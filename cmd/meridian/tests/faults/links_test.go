@@ -6,10 +6,14 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/Shopify/toxiproxy/v2"
 	"github.com/rs/zerolog"
+
+	"meridian/cmd/meridian/tests/link"
+	"meridian/store/storetest/must"
 )
 
 // links holds the proxies between nodes, one for each ordered pair of nodes.
@@ -44,6 +48,22 @@ func newLinks(nodes []*host) (*links, error) {
 func (l *links) close() {
 	for _, p := range l.proxies {
 		p.Stop()
+	}
+}
+
+// spread puts the hosts at a distance from each other, which heal keeps. Host i is the one with the id "n<i+1>". Call it
+// before the servers start.
+func (l *links) spread(t testing.TB, distances link.Distances) {
+	t.Helper()
+	network := link.NewNetwork(t, distances)
+	for i, from := range l.nodes {
+		for j, to := range l.nodes {
+			if from != to {
+				p := l.proxies[[2]string{from.ID, to.ID}]
+				upstream := network.Proxy(i, j, to.Cluster)
+				must.OK(t, p.Update(&toxiproxy.Proxy{Listen: p.Listen, Upstream: upstream, Enabled: true}))
+			}
+		}
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	verifier "meridian/cluster/audit/verify"
+	"meridian/cmd/meridian/tests/link"
 	"meridian/store/storetest/must"
 )
 
@@ -43,9 +44,11 @@ type scenario struct {
 	// the load was too light to prove anything, and the scenario fails. The value is chosen low enough to be reached
 	// even with the flag -faults.short.
 	overlap int
-	prepare func(r *run) // called before the servers start
-	run     func(r *run)
-	after   func(r *run, verdict *verifier.Result) // called after the audit logs are checked
+	// distances, unless nil, separates the hosts from each other. The clients are near every host.
+	distances link.Distances
+	prepare   func(r *run) // called before the servers start
+	run       func(r *run)
+	after     func(r *run, verdict *verifier.Result) // called after the audit logs are checked
 }
 
 // run is the state of a running scenario.
@@ -140,6 +143,9 @@ func (s scenario) start(t *testing.T) {
 	t.Logf("seed %d", *seed)
 	t.Logf("fault: %s", s.fault)
 	t.Logf("guarantee: %s", s.pass)
+	if s.distances != nil {
+		r.region.links.spread(t, s.distances)
+	}
 	if s.prepare != nil {
 		s.prepare(r)
 	}

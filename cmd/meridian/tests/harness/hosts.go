@@ -73,7 +73,6 @@ func (r *Regions) prepareHosts() *Hosts {
 // WithProviders gives each node of a prepared region a Provider, from its next start on. The result has no spare hosts.
 func (r *Regions) WithProviders(region *devregion.Region) *Hosts {
 	h := &Hosts{Regions: r, Region: region, Providers: map[*devregion.Node]*Provider{}, Dir: region.Dir}
-	r.nodeArgs = map[*devregion.Node][]string{}
 	for _, n := range region.Nodes {
 		h.Providers[n] = newProvider(r.T, filepath.Join(region.Dir, n.ID+".own.key"))
 		for _, s := range h.Providers[n].settings() {

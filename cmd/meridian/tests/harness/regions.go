@@ -70,6 +70,7 @@ func PrepareRegionsIn(t testing.TB, dir string, count, nodes int, set ...string)
 		Layout:   layout,
 		Launcher: &devregion.Launcher{Binary: Binary},
 		Running:  map[*devregion.Node]*devregion.Process{},
+		nodeArgs: map[*devregion.Node][]string{},
 	}
 	for _, s := range set {
 		r.Launcher.Args = append(r.Launcher.Args, "--set", s)
