@@ -25,6 +25,7 @@ type endpoint struct {
 	url       *url.URL
 	index     uint32
 	responses atomic.Uint32 // counts responses, so that a slow call can tell that the node serves others
+	isFailing atomic.Bool   // the latest attempt or check connected, but was not served
 
 	mu    sync.Mutex
 	check *sharedCheck // the latest one, or nil

@@ -26,6 +26,11 @@
 // The client wipes the copies of plaintexts that it makes. It cannot wipe the internal buffers of net/http, crypto/tls
 // and encoding/json. The package must never import the server.
 //
+// # The first endpoint
+//
+// After a failover, calls stay with the endpoint that responded. The client checks its first endpoint in the
+// background, and returns to it within 15 s after it serves again. [Client.Close] ends that check.
+//
 // # Silent nodes
 //
 // When a node is silent for 300 ms, the client also connects to the other nodes, but a request goes to one node at a

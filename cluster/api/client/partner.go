@@ -105,16 +105,20 @@ func (c *Client) probeRegion(ctx context.Context) {
 	c.outage.record(ctx, err, true)
 }
 
-// backgroundProbe owns the goroutine of a probe. The outageTracker admits only one at a time.
+// backgroundProbe owns the goroutine of a probe. Its user starts only one at a time.
 type backgroundProbe struct {
-	mu      sync.Mutex
-	cancel  context.CancelFunc
-	running sync.WaitGroup
+	mu       sync.Mutex
+	cancel   context.CancelFunc
+	running  sync.WaitGroup
+	isClosed bool // start does nothing
 }
 
 func (p *backgroundProbe) start(probe func(context.Context)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.isClosed {
+		return
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	p.cancel = cancel
 	p.running.Go(func() {

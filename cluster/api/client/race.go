@@ -17,6 +17,9 @@ const (
 	// silenceLimit is how long a node may be silent before it loses a request that was already sent, and a region
 	// before it loses a call to another region. It leaves a distant or busy node about a second for a handshake.
 	silenceLimit = 1400 * time.Millisecond
+	// failingDelay holds back a race's connection to a node that accepts connections but does not serve. Otherwise such
+	// a node, if it is near, would win against a healthy node that is far away.
+	failingDelay = 500 * time.Millisecond
 )
 
 // errSilent is the error of an endpoint that has lost a race. It counts as a timeout.
@@ -129,6 +132,13 @@ func (r *race) run(ctx context.Context) {
 	dial := func(c *Client, nodes ...*endpoint) {
 		for _, node := range nodes {
 			dials.Go(func() {
+				if node != r.node && node.isFailing.Load() {
+					select {
+					case <-time.After(failingDelay):
+					case <-ctx.Done():
+						return
+					}
+				}
 				err := c.checkNode(ctx, node, r.timeout)
 				select {
 				case results <- dialResult{node, err}:

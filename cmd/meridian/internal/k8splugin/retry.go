@@ -10,9 +10,10 @@ import (
 )
 
 const (
-	// AttemptTimeout is the advised limit for one attempt at one node. It lets a call pass over the four nodes that a
-	// region of nine can lose, within the API server's default timeout.
-	AttemptTimeout = 500 * time.Millisecond
+	// AttemptTimeout is the advised limit for one attempt at one node. A request on a new connection takes three round
+	// trips, or 750 ms to the farthest site. Within the API server's default timeout, a call can first wait for two
+	// nodes that hang, or for three if the next one is near. Nodes that refuse or drop connections cost less.
+	AttemptTimeout = 900 * time.Millisecond
 	// defaultCallTimeout is the API server's default timeout. It applies to a call without a deadline.
 	defaultCallTimeout = 3 * time.Second
 	// responseMargin ends a call before its deadline, so that the API server logs the reason and not a bare timeout.
