@@ -304,6 +304,7 @@ func (n *Node) startRaft() error {
 		Timeout:       n.cfg.responseTimeout(),
 		Logger:        logger,
 		Closed:        n.life.Ctx.Done(),
+		Go:            n.life.Go,
 		Leading:       func(term uint64) bool { return hasRole(raft.Leader, term) },
 		Following:     func(term uint64) bool { return hasRole(raft.Follower, term) },
 		Electable:     n.gate.Load().Electable,
@@ -339,6 +340,7 @@ func (n *Node) startRaft() error {
 	n.life.Go(func() { n.stallWatch.Recover(n.life.Ctx) })
 	n.life.Go(func() { n.leases.run(n.life.Ctx) })
 	n.life.Go(func() { n.leases.sendAcks(n.life.Ctx) })
+	n.life.Go(func() { n.measureDistances(n.life.Ctx) })
 	n.life.Running.Store(true)
 	n.goOrFail(n.raft.Net.Run)
 	n.goOrFail(n.watchOutgrown)

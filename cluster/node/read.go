@@ -23,6 +23,9 @@ type ReadOptions struct {
 	AtOnce bool
 	// Stale reads the local state without a lease. A response to a client must not depend on such a read.
 	Stale bool
+
+	// isProbe makes the read wait for a lease only for Timing.LeaseWait, even if an election would be far.
+	isProbe bool
 }
 
 // Applied returns the applied index of the FSM: the index of the last command or configuration that new reads show. It
@@ -39,7 +42,8 @@ func (n *Node) Applied() uint64 {
 const maxReadAttempts = 4
 
 // Read calls f with a view of the state that shows every write acknowledged on any node before the call. Without a
-// lease, Read waits for up to Timing.LeaseWait and then fails with ErrUnavailable.
+// lease, Read waits for up to Timing.LeaseWait and then fails with ErrUnavailable. If a member is far, a node that
+// has just lost its lease waits for up to half of Timing.Hold.
 //
 // f may run up to four times and must have no side effects. If the view was outdated every time, Read fails with
 // ErrUnavailable. The error of f is returned unchanged, except that store.ErrCorrupt stops the node, or becomes
@@ -94,7 +98,7 @@ type reader struct {
 }
 
 func newReader(n *Node) *reader {
-	return &reader{node: n, byLease: n.leases, byLeader: &readIndex{node: n}}
+	return &reader{node: n, byLease: patientLeases{n.leases}, byLeader: &readIndex{node: n}}
 }
 
 // read implements Node.ReadWith. It repeats f while the view turns out to be outdated.
@@ -108,6 +112,8 @@ func (r *reader) read(ctx context.Context, o ReadOptions, f func(v *store.View) 
 		fresh = leaseNoWait{n.leases}
 	case o.Stale:
 		fresh = staleRead{n}
+	case o.isProbe:
+		fresh = n.leases
 	}
 	for try := range maxReadAttempts {
 		if err := ctx.Err(); err != nil {

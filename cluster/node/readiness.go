@@ -26,14 +26,15 @@ var errLeaving = fmt.Errorf("%w: %w", ErrStopped, ErrRemoved)
 // errAwaitsPromotion keeps an orchestrator from replacing the next voter while the region is still one vote short.
 var errAwaitsPromotion = errors.New("cluster: joining: the node replaces a voter, and does not vote yet")
 
-// Ready returns nil if the node can decrypt now: a read succeeds and the keyring decrypts the region's canary. Like
-// Read, it may wait for a lease. It also fails while the node is being removed, while its first certificate check is
-// pending, while Config.API returns an error, and until the replacement of a voter has been promoted.
+// Ready returns nil if the node can decrypt now: a read succeeds and the keyring decrypts the region's canary. It waits
+// for a lease for at most Timing.LeaseWait at any distance, so that a load balancer soon leaves a site that is cut off.
+// It also fails while the node is being removed, while its first certificate check is pending, while Config.API returns
+// an error, and until the replacement of a voter has been promoted.
 func (n *Node) Ready(ctx context.Context) error {
 	if n.isLeaving() {
 		return ErrRemoved
 	}
-	return n.Read(ctx, func(v *store.View) error {
+	return n.ReadWith(ctx, ReadOptions{isProbe: true}, func(v *store.View) error {
 		region, ok := v.Region()
 		if !ok {
 			return n.status.noRegionError()

@@ -16,8 +16,8 @@ const (
 	marginsPerLease    = 20
 )
 
-// Timing holds timeouts and intervals that depend on each other. The defaults suit a region in one or three zones that
-// are up to 3 ms apart.
+// Timing holds timeouts and intervals that depend on each other. The defaults suit nodes that are up to 250 ms
+// apart.
 type Timing struct {
 	// Heartbeat is Raft's heartbeat and election timeout. It may differ between nodes. Default: 500 ms.
 	Heartbeat time.Duration
@@ -41,7 +41,8 @@ type Timing struct {
 	// LeaseRenewal is the interval between renewals. Default: a tenth of Lease. That is also its limit if CommonLease
 	// shortens the default of Lease.
 	LeaseRenewal time.Duration
-	// LeaseWait is how long a read waits for a lease before it fails. Default: 2 heartbeats.
+	// LeaseWait is how long a read waits for a lease before it fails, unless a far election may be in progress.
+	// Default: 2 heartbeats.
 	LeaseWait time.Duration
 	// MinIndexWait is how long a read waits for ReadOptions.MinIndex. Default: 2 s.
 	MinIndexWait time.Duration
