@@ -74,9 +74,10 @@ func newReplication(s *Server) *replication {
 }
 
 // evictKey implements replicate.Config.EvictKey. The timeout is short, because the partner's other revocations wait
-// meanwhile. The partner repeats a rejected change, which reaches a node that has missed the query.
+// meanwhile: two round trips to the farthest site. The partner repeats a rejected change, which reaches a node that has
+// missed the query.
 func (s *Server) evictKey(ctx context.Context, id crypto.KeyID) {
-	ctx, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
+	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
 	for _, response := range s.cfg.Backend.QueryPeers(ctx, node.EvictKeyTopic, id.AppendTo(nil)) {
 		if response.Err != nil {

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// handshakeTimeout bounds one handshake, including the receiver's callback and barrier.
-	handshakeTimeout = 5 * time.Second
+	// handshakeTimeout bounds one handshake, including the receiver's barrier and up to two callbacks.
+	handshakeTimeout = 3*time.Second + 2*callbackTimeout
 	// maxTermJump bounds the random number of terms that a node skips to get past terms it may have forgotten.
 	maxTermJump = 1 << 20
 	// preferNewestHeartbeats is how long, in heartbeat timeouts, a node with no sign of a rollback votes only for logs

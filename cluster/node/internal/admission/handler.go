@@ -15,8 +15,9 @@ import (
 	"meridian/cluster/protocol"
 )
 
-// callbackTimeout bounds the call that checks which process listens at a starting node's address.
-const callbackTimeout = time.Second
+// callbackTimeout bounds the call that checks which process listens at a starting node's address. The call opens a
+// connection, and so takes four round trips: a second between the farthest sites.
+const callbackTimeout = 2 * time.Second
 
 // Identify returns the run of this process, by which a caller can tell it from another process with the same node id.
 func (a *Admitter) Identify() *clusterpb.Run { return a.run.Load().toProto() }

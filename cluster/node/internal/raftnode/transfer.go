@@ -101,7 +101,7 @@ func (r *Replica) TransferTo(ctx context.Context, to string) error {
 		return fmt.Errorf("earlier writes have not committed: %w", err)
 	}
 	caughtUp := func() bool { return r.Progress(voters[i].ID).Index >= r.LastIndex() }
-	if err := r.await(ctx, term, r.cfg.Heartbeat+slowDisks, caughtUp); err != nil {
+	if err := r.await(ctx, term, r.cfg.Heartbeat+slowDisks+r.travelTime(voters[i].ID), caughtUp); err != nil {
 		return fmt.Errorf("%s has not received the whole log: %w", to, err)
 	}
 	if err := r.StartElectionAt(ctx, term, voters[i]); err != nil {
@@ -119,7 +119,7 @@ func (r *Replica) StartElectionAt(ctx context.Context, term uint64, voter raft.S
 	if !r.Leads(term) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.cfg.Heartbeat)
+	ctx, cancel := context.WithTimeout(ctx, r.cfg.Heartbeat+r.travelTime(voter.ID))
 	defer cancel()
 	request := &raft.TimeoutNowRequest{RPCHeader: r.header()}
 	err := wait.Await(ctx, func() error {
@@ -129,6 +129,12 @@ func (r *Replica) StartElectionAt(ctx context.Context, term uint64, voter raft.S
 		return fmt.Errorf("%s has not started an election: %w", voter.ID, err)
 	}
 	return nil
+}
+
+// travelTime returns how long a request to a far voter takes on a new connection, or 0 for a near voter.
+func (r *Replica) travelTime(id raft.ServerID) time.Duration {
+	const roundTrips = 3 // TCP, TLS and the request
+	return roundTrips * r.Net.Distance(id)
 }
 
 // await waits until done returns true or this node no longer leads term. It fails after timeout.
