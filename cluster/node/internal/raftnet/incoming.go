@@ -89,10 +89,23 @@ func (t *Transport) handleTimeoutNow(ctx context.Context, m *raft.TimeoutNowRequ
 	if err := t.cfg.CheckTakeover(raft.ServerID(m.ID)); err != nil {
 		return nil, err
 	}
+	t.expectDistantVoters()
 	_, term := t.cfg.Applied()
 	t.cfg.Elections.Granted(Vote{Term: term + 1})
 	defer t.blockFastPath()()
 	return t.callRaft(ctx, m, nil)
+}
+
+// expectDistantVoters gives the next election time to connect to the voters. A transfer skips the pre-vote, which
+// otherwise opens the streams, and a second campaign could lose to the former leader.
+func (t *Transport) expectDistantVoters() {
+	const roundTrips = 3 // TCP, TLS and the request
+	voters, _ := t.cfg.Voters()
+	for _, id := range voters {
+		if distance := t.Distance(id); distance > 0 {
+			t.cfg.Elections.VoterResponded(roundTrips * distance)
+		}
+	}
 }
 
 // handleVote handles a vote or pre-vote request. It rejects a log that is not Electable, and otherwise has Raft decide
