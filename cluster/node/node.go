@@ -61,6 +61,7 @@ type Node struct {
 	// Connections to the other nodes.
 	transport *transport.Transport
 	peers     *peers.Clients
+	links     peers.Links
 	gate      atomic.Pointer[admission.Admitter] // atomic because metrics may be scraped before it is set
 
 	// Consensus, writes and reads.

@@ -310,7 +310,7 @@ func (n *Node) startRaft() error {
 		Electable:     n.gate.Load().Electable,
 		MayCampaign:   func() bool { return running.Load() != nil && n.raft.MayCampaign() },
 		Elections:     n.raft,
-		CheckTakeover: n.raft.CheckTakeover,
+		CheckTakeover: n.raft.PrepareTakeover,
 		Applied: func() (protocol.LogPosition, uint64) {
 			return n.raft.LastApplied(n.store, logs), n.raft.CurrentTerm()
 		},
@@ -341,6 +341,8 @@ func (n *Node) startRaft() error {
 	n.life.Go(func() { n.leases.run(n.life.Ctx) })
 	n.life.Go(func() { n.leases.sendAcks(n.life.Ctx) })
 	n.life.Go(func() { n.measureDistances(n.life.Ctx) })
+	others := func() []protocol.Peer { return n.members.Others(n.cfg.NodeID) }
+	n.life.Go(func() { n.links.Run(n.life.Ctx, n.peers, others, n.cfg.Timing.Lease) })
 	n.life.Running.Store(true)
 	n.goOrFail(n.raft.Net.Run)
 	n.goOrFail(n.watchOutgrown)

@@ -158,6 +158,10 @@ func (r statusReporter) diskStatus() protocol.DiskStatus {
 func (r statusReporter) leadingStatus() *protocol.LeaderStatus {
 	n := r.node
 	s := &protocol.LeaderStatus{CommitDelay: r.commitDelay(), SyncTime: n.disk.SyncTime()}
+	s.RoundTrips = map[string]time.Duration{}
+	for _, m := range n.members.Others(n.cfg.NodeID) {
+		s.RoundTrips[m.ID] = n.raft.Net.RoundTrip(raft.ServerID(m.ID))
+	}
 	if t := n.leadership.current(); t != nil {
 		s.Commits = n.leases.layer.Live() && !s.IsStalled()
 		s.NoRoom = n.writer.blockingDisk(t, spaceForAll)
@@ -209,10 +213,12 @@ func (r statusReporter) raftStatus(s *protocol.NodeStatus) {
 		}
 	}
 	s.Peers = n.members.WithCurrentAddresses(admission.PeersOf(n.raft.Servers()))
+	s.Links = n.links.States(s.Peers)
 }
 
 // Members asks all members of the region for their status concurrently, and waits at most two seconds. A member that
-// does not respond has Error set. The result is empty on a node that has never joined Raft.
+// does not respond has Error set, and also Status if another member reaches it. The result is empty on a node that has
+// never joined Raft.
 func (n *Node) Members(ctx context.Context) ([]protocol.MemberStatus, error) {
 	if n.life.Ctx.Err() != nil {
 		return nil, ErrStopped
@@ -224,5 +230,5 @@ func (n *Node) Members(ctx context.Context) ([]protocol.MemberStatus, error) {
 	case n.identity.IsFormed():
 		known = n.members.All()
 	}
-	return n.peers.Statuses(ctx, known), nil
+	return n.peers.StatusesByAnyRoute(ctx, known), nil
 }

@@ -35,6 +35,7 @@ func TestStatusHasEveryReportOfTheServer(t *testing.T) {
 			// A node that leads without problems leaves these empty.
 			"Phase", "LeaderError", "LastContact", "Sealed", "SealError", "APIError", "Obstacle", "Strays", "Fault",
 			"AwaitingPromotion", "CannotLead", "Snapshot", "NearLimits", "Expiring", "UnsafeTrusts", "UnusableKeys",
+			"Links", // It has no other members.
 			// The node's parts fill in these.
 			"Leading", "Disk", "Certificates", "Backups", "Keyring",
 		)

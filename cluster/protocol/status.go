@@ -30,7 +30,7 @@ type MemberStatus struct {
 	ID      string        `json:"id"`
 	Address string        `json:"address"`
 	Voter   bool          `json:"voter"`
-	Error   string        `json:"error,omitempty"` // why Status is missing
+	Error   string        `json:"error,omitempty"` // why the query failed; another member may have relayed Status
 	Took    time.Duration `json:"took_ns"`         // how long the query took
 	Status  *NodeStatus   `json:"status,omitempty"`
 }
@@ -82,6 +82,8 @@ type NodeStatus struct {
 	Obstacle string          `json:"obstacle,omitempty"` // why the node is not admitted to Raft, and what to do
 	Strays   []DuplicateNode `json:"strays,omitempty"`   // duplicate nodes that this node rejected recently
 	Leading  *LeaderStatus   `json:"leading,omitempty"`  // set only on the leader
+	// Links says whether the node can connect to each other member, by id. A node of 0.11.0 reports none.
+	Links map[string]LinkState `json:"links,omitempty"`
 	// AwaitingPromotion lists the nodes that replace a voter and do not vote yet. They are not ready.
 	AwaitingPromotion []string `json:"awaiting_promotion,omitempty"`
 	// CannotLead is the problem of its disk or network for which the node has stepped down, while that lasts.
@@ -190,6 +192,8 @@ type LeaderStatus struct {
 	NoRoom string `json:"no_room,omitempty"`
 	// OverdueKeys counts up to MaxOverdueKeys keys whose rotation, expiry or deletion has been due for OverdueAfter.
 	OverdueKeys int `json:"overdue_keys,omitempty"`
+	// RoundTrips has the estimated round trip to each other member, by id, or 0 if it is unknown.
+	RoundTrips map[string]time.Duration `json:"round_trips_ns,omitempty"`
 }
 
 // The limits of LeaderStatus.OverdueKeys.

@@ -9,6 +9,17 @@ type Peer struct {
 	Voter   bool   `json:"voter"`
 }
 
+// LinkState says whether one member can connect to another.
+type LinkState string
+
+// The states of a link.
+const (
+	LinkUp   LinkState = "up"
+	LinkLost LinkState = "lost" // the last ping failed, perhaps because the other member is down
+	// LinkUnstable means that the link is up, but has failed recently and has cost the node its leadership.
+	LinkUnstable LinkState = "unstable"
+)
+
 // DuplicateNode is a process that claimed a member's id in the start-up handshake, but is not the process at that
 // member's address.
 type DuplicateNode struct {

@@ -134,7 +134,8 @@ func (m *Membership) View(ctx context.Context) (*View, error) {
 	return s, err
 }
 
-// addStatuses asks the members for their status and marks those that are unreachable or unhealthy in s.
+// addStatuses asks the members for their status and marks in s those that are unhealthy, or that no member
+// reaches.
 func (m *Membership) addStatuses(ctx context.Context, s *View) {
 	ctx, cancel := context.WithTimeout(ctx, max(2*m.cfg.Heartbeat, time.Second))
 	defer cancel()
@@ -142,7 +143,7 @@ func (m *Membership) addStatuses(ctx context.Context, s *View) {
 	for _, node := range s.Members {
 		all = append(all, protocol.Peer{ID: node.ID, Address: node.Address, Voter: node.Voter})
 	}
-	s.Statuses = m.cfg.Peers.Statuses(ctx, all)
+	s.Statuses = m.cfg.Peers.StatusesByAnyRoute(ctx, all)
 	for i, response := range s.Statuses {
 		s.Members[i].Silent = response.Status == nil
 		s.Members[i].Unfit = peers.UnhealthyReason(response.Status)

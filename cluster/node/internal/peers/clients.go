@@ -1,7 +1,7 @@
 // Package peers makes and authorizes RPCs between the nodes of a region.
 //
 // [Clients] calls other members from a running node, and [Dialer] does so without one. [Policy] decides which incoming
-// RPCs are served.
+// RPCs are served. [Links] knows which members this node can connect to.
 package peers
 
 import (

@@ -131,6 +131,18 @@ func (r *Replica) StartElectionAt(ctx context.Context, term uint64, voter raft.S
 	return nil
 }
 
+// PrepareTakeover is like CheckTakeover, for a transfer that begins now. Its election has no pre-vote to open the
+// connections, so the election timeout has to allow for that. Otherwise another voter could win.
+func (r *Replica) PrepareTakeover(from raft.ServerID) error {
+	if err := r.CheckTakeover(from); err != nil {
+		return err
+	}
+	for _, voter := range r.OtherVoters() {
+		r.VoterResponded(r.travelTime(voter.ID))
+	}
+	return nil
+}
+
 // travelTime returns how long a request to a far voter takes on a new connection, or 0 for a near voter.
 func (r *Replica) travelTime(id raft.ServerID) time.Duration {
 	const roundTrips = 3 // TCP, TLS and the request
@@ -152,9 +164,13 @@ func (r *Replica) await(ctx context.Context, term uint64, timeout time.Duration,
 // TransferOnShutdown transfers leadership to any other voter if this node leads, so that a graceful stop costs no
 // election timeout.
 func (r *Replica) TransferOnShutdown(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, shutdownTransferTimeout)
+	successors := r.Successors()
+	if len(successors) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, shutdownTransferTimeout+r.travelTime(successors[0].ID))
 	defer cancel()
-	for _, voter := range r.Successors() {
+	for _, voter := range successors {
 		if r.State() != raft.Leader || ctx.Err() != nil {
 			return
 		}

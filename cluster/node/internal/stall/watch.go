@@ -5,7 +5,7 @@
 // acts only on evidence from a [Prober]: the leader fails its own checks, and another voter passes them together with a
 // majority that does not include the leader. The old leader then avoids leading until it passes the checks again.
 //
-// The nodes of a healthy region do not probe each other.
+// The nodes of a healthy region do not run these checks.
 package stall
 
 import (

@@ -142,7 +142,7 @@ func nodeClass(n regionstatus.Node) string {
 	switch {
 	case n.Role == "down":
 		return "down"
-	case n.NotServing != "" || n.DiskLow:
+	case n.NotServing != "" || n.DiskLow || len(n.LostLinks) > 0:
 		return "troubled"
 	case n.Role == "leader":
 		return "leader"

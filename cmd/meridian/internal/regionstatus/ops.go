@@ -1,6 +1,7 @@
 package regionstatus
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -104,6 +105,8 @@ type member struct {
 	protocol.MemberStatus
 	ready    bool   // it was queried directly and passed its readiness check
 	notReady string // why it failed that check
+
+	lostLinks []*member // see findLostLinks
 }
 
 // mergeMembers merges the statuses of one or more nodes into one member list. The list comes from base, the node that
@@ -168,6 +171,7 @@ func statusFromOps(statuses ...*protocol.OpsStatus) Status {
 	}
 	view.Root = base.Root
 	view.hasMembers = true
+	findLostLinks(members)
 	summary := summarizeMembers(members)
 	if summary.leader != nil {
 		view.Leader = summary.leader.ID
@@ -189,6 +193,7 @@ func statusFromOps(statuses ...*protocol.OpsStatus) Status {
 		view.Nodes = append(view.Nodes, n)
 	}
 	view.evaluate(&summary, cli.NoQuorumText(baseNode.Lease, baseNode.Hold))
+	view.addLostLinks(members)
 	duplicates := duplicateNodes(members)
 	for _, m := range members {
 		view.addMemberProblems(m, &summary, duplicates)
@@ -239,7 +244,15 @@ func (m *member) nodeStatus(summary *memberSummary, maxApplied uint64) Node {
 		Address:       m.Address,
 		LatencyMillis: milliseconds(m.Took),
 		NotServing:    m.notServingReason(),
-		Error:         m.Error,
+	}
+	for _, other := range m.lostLinks {
+		n.LostLinks = append(n.LostLinks, other.ID)
+	}
+	if leader := summary.leader; leader != nil && leader.Status.Leading != nil && m.Status != nil {
+		n.DistanceMillis = milliseconds(leader.Status.Leading.RoundTrips[m.ID])
+	}
+	if m.Error != "" && m.Status != nil { // Another member has relayed the status.
+		n.LatencyMillis = 0
 	}
 	if m.Voter {
 		n.Role = "voter"
@@ -253,9 +266,7 @@ func (m *member) nodeStatus(summary *memberSummary, maxApplied uint64) Node {
 	switch {
 	case m.Status == nil:
 		n.Role = "down"
-		if n.Error == "" {
-			n.Error = "no response"
-		}
+		n.Error = cmp.Or(m.Error, "no response")
 	case isForming(m.Status):
 		n.Role = "forming"
 	case m.Status.Role == "waiting": // not admitted, so its seal state and index mean nothing yet

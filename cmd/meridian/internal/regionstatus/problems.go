@@ -123,7 +123,11 @@ func (r *Status) addCorruption(id string, d protocol.DiskStatus) {
 // notServingProblem explains why a member does not serve, as a sentence without its subject, or returns "". A missing
 // lease is reported only if hasLeader is set: without a leader it is the region's problem, not each member's.
 func (m *member) notServingProblem(hasLeader bool) string {
-	switch m.notServingReason() {
+	reason := m.notServingReason()
+	if len(m.lostLinks) > 0 && reason == protocol.NotReadyUnreachable { // Its own advice may name the wrong link.
+		return "rejects requests because it has no link to the leader"
+	}
+	switch reason {
 	case reasonDown:
 		text := "is not responding (" + rootCause(m.Error) +
 			"). Start it; if it exits, check its log; if it is running, " +

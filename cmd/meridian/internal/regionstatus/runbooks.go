@@ -34,6 +34,7 @@ const (
 	runbookForeignNode    Runbook = "foreign-node"
 	runbookIssuerKeys     Runbook = "issuer-keys"
 	runbookKeyOnHost      Runbook = "key-left-on-host"
+	runbookLinkLost       Runbook = "link-lost"
 	runbookNearLimit      Runbook = "limit-near"
 	runbookNoLeader       Runbook = "no-leader"
 	runbookNoLease        Runbook = "no-lease"

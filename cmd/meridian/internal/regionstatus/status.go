@@ -86,6 +86,9 @@ type Node struct {
 	Build       string `json:"build,omitempty"`
 	Error       string `json:"error,omitempty"`
 
+	DistanceMillis float64  `json:"distance_ms,omitempty"` // the round trip between the leader and the node
+	LostLinks      []string `json:"lost_links,omitempty"`  // the running nodes to which it has lost its link
+
 	Endpoint     string                      `json:"-"` // the URL of the node's API; empty if unknown
 	Certificates *protocol.CertificateStatus `json:"-"` // nil if unknown
 }
@@ -290,7 +293,9 @@ func (r *Status) writeNodes(w io.Writer, p *cliout.Printer) {
 		applied := "–"
 		latency := "–"
 		if n.Error == "" {
-			latency = strconv.FormatFloat(n.LatencyMillis, 'f', 1, 64) + " ms"
+			if n.LatencyMillis > 0 || len(n.LostLinks) == 0 {
+				latency = strconv.FormatFloat(n.LatencyMillis, 'f', 1, 64) + " ms"
+			}
 			if n.Applied > 0 {
 				applied = cliout.FormatNumber(n.Applied)
 			}
@@ -309,7 +314,15 @@ func (r *Status) writeNodes(w io.Writer, p *cliout.Printer) {
 			n.stateText(),
 		})
 	}
-	p.Table(w, []string{"NODE", "ROLE", "ADDRESS", "APPLIED", "LAG", "LATENCY", "BUILD", "STATE"}, cells)
+	header := []string{"NODE", "ROLE", "ADDRESS", "APPLIED", "LAG", "LATENCY", "BUILD", "STATE"}
+	if r.HasFarNode() {
+		column := slices.Index(header, "BUILD")
+		header = slices.Insert(header, column, "TO LEADER")
+		for i := range cells {
+			cells[i] = slices.Insert(cells[i], column, r.Nodes[i].DistanceText())
+		}
+	}
+	p.Table(w, header, cells)
 }
 
 // stateText returns the node's entry in the STATE column.
@@ -328,6 +341,9 @@ func (n *Node) Trouble() string {
 	}
 	if n.DiskLow {
 		labels = append(labels, "disk nearly full")
+	}
+	if len(n.LostLinks) > 0 {
+		labels = append(labels, "no link to "+cliout.Printable(strings.Join(n.LostLinks, " and ")))
 	}
 	labels = slices.DeleteFunc(labels, func(text string) bool { return text == "" })
 	return strings.Join(labels, ", ")
