@@ -60,10 +60,10 @@ host() {
 }
 
 # start_hosts NAME... starts hosts and waits until they have booted. Host hz-N gets the address 10.0.1.1N, host sh-N
-# gets 10.0.2.1N, and host lb-N gets 10.0.9.1N.
+# gets 10.0.2.1N, and host lb-N gets 10.0.9.1N. Hosts a-N, b-N and c-N get 10.0.1.1N, 10.0.2.1N and 10.0.3.1N.
 start_hosts() {
   local name
-  local -A net=([hz]=1 [sh]=2 [lb]=9)
+  local -A net=([hz]=1 [sh]=2 [a]=1 [b]=2 [c]=3 [lb]=9)
   for name; do
     address[$name]=10.0.${net[${name%-*}]}.1${name#*-}
     ip netns add "$name"
@@ -106,6 +106,31 @@ put_far_away() {
   for name in far-end "${@:2}"; do
     ip link set "$name" master far-switch txqueuelen 10000 up
   done
+}
+
+# make_site BRIDGE NAME... moves hosts to a new bridge, which reaches no other machine until join_sites connects it.
+make_site() {
+  local name
+  ip link add "$1" up type bridge
+  for name in "${@:2}"; do
+    ip link set "$name" master "$1"
+  done
+}
+
+# join_sites RTT BRIDGE BRIDGE connects two bridges by a link with this round trip. No frame passes from one such link to
+# another, so the links may form a loop.
+join_sites() {
+  wire "$2-$3" "$3-$2" "$1" &
+  eventually ip link show "$3-$2"
+  ip link set "$2-$3" up # Both ends come up first, because wire cannot write to a device that is down.
+  ip link set "$3-$2" up
+  attach_link "$2-$3" "$2"
+  attach_link "$3-$2" "$3"
+}
+
+attach_link() {
+  ip link set "$1" master "$2" txqueuelen 10000
+  bridge link set dev "$1" isolated on
 }
 
 # move_host NAME ADDRESS changes the IP address of a running host.

@@ -325,7 +325,7 @@ func (c *Config) AuditDir() string {
 
 // Raft holds the consensus timings, which should be the same on every node of a region.
 type Raft struct {
-	HeartbeatTimeout  time.Duration `key:"heartbeat_timeout" help:"time without contact after which a follower suspects that its leader has failed; use 500ms within one site, 1s for nodes up to 50ms apart"`
+	HeartbeatTimeout  time.Duration `key:"heartbeat_timeout" help:"time without contact after which a follower suspects that its leader has failed; 500ms suits nodes up to 250ms apart; use 1s if links lose packets"`
 	CommitTimeout     time.Duration `key:"commit_timeout" help:"delay after which followers learn of a commit if the original notification was lost"`
 	SnapshotInterval  time.Duration `key:"snapshot_interval" help:"how often to check whether a snapshot is due"`
 	SnapshotThreshold int           `key:"snapshot_threshold" help:"number of log entries after which a snapshot is due"`
