@@ -310,7 +310,7 @@ func (n *Node) startRaft() error {
 		Electable:     n.gate.Load().Electable,
 		MayCampaign:   func() bool { return running.Load() != nil && n.raft.MayCampaign() },
 		Elections:     n.raft,
-		CheckTakeover: n.raft.PrepareTakeover,
+		CheckTakeover: n.raft.CheckTakeover,
 		Applied: func() (protocol.LogPosition, uint64) {
 			return n.raft.LastApplied(n.store, logs), n.raft.CurrentTerm()
 		},

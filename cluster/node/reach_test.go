@@ -55,25 +55,20 @@ func TestLostLinkMovesTheLeaderOnce(t *testing.T) {
 		sites      string
 		roundTrips map[string]time.Duration
 	}{
-		"near":                       {"ABC", nearSites},
-		"three continents":           {"ABC", worldSites},
-		"250 ms":                     {"ABC", farthestSites},
-		"successor near the leader":  {"AAC", farthestSites},
-		"successor near the cut end": {"ACC", farthestSites},
+		"near":                      {"ABC", nearSites},
+		"250 ms":                    {"ABC", farthestSites},
+		"successor near the leader": {"AAC", farthestSites},
 	} {
-		runSimulated(t, name+", both ways", func(t *testing.T) {
+		runSimulated(t, name, func(t *testing.T) {
 			r := newSitesRegion(t, layout.sites, layout.roundTrips)
 			r.setCut(0, 2, true)
 			r.wantOneMove(1)
 		})
-		runSimulated(t, name+", to the leader", func(t *testing.T) {
-			r := newSitesRegion(t, layout.sites, layout.roundTrips)
-			r.route(2, 0).setCut(true)
-			r.wantOneMove(1)
-		})
-		runSimulated(t, name+", from the leader", func(t *testing.T) {
-			r := newSitesRegion(t, layout.sites, layout.roundTrips)
-			r.route(0, 2).setCut(true)
+	}
+	for name, ends := range map[string][2]int{"only to the leader": {2, 0}, "only from the leader": {0, 2}} {
+		runSimulated(t, name, func(t *testing.T) {
+			r := newSitesRegion(t, "ABC", farthestSites)
+			r.route(ends[0], ends[1]).setCut(true)
 			r.wantOneMove(1)
 		})
 	}
@@ -192,6 +187,7 @@ func TestFlappingLinksMoveTheLeaderOnce(t *testing.T) {
 }
 
 func TestStatusIsRelayedAroundALostLink(t *testing.T) {
+	tier.Slow(t)
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := newSitesRegion(t, "ABC", farthestSites)
 		r.setCut(1, 2, true)

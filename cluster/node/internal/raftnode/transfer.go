@@ -131,18 +131,6 @@ func (r *Replica) StartElectionAt(ctx context.Context, term uint64, voter raft.S
 	return nil
 }
 
-// PrepareTakeover is like CheckTakeover, for a transfer that begins now. Its election has no pre-vote to open the
-// connections, so the election timeout has to allow for that. Otherwise another voter could win.
-func (r *Replica) PrepareTakeover(from raft.ServerID) error {
-	if err := r.CheckTakeover(from); err != nil {
-		return err
-	}
-	for _, voter := range r.OtherVoters() {
-		r.VoterResponded(r.travelTime(voter.ID))
-	}
-	return nil
-}
-
 // travelTime returns how long a request to a far voter takes on a new connection, or 0 for a near voter.
 func (r *Replica) travelTime(id raft.ServerID) time.Duration {
 	const roundTrips = 3 // TCP, TLS and the request
