@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/node/settings"
 	"meridian/store"
 	"meridian/store/storetest/must"
+	"meridian/store/storetest/tier"
 )
 
 // farthestRoundTrip is the longest supported distance between two nodes, plus a little jitter.
@@ -63,9 +64,9 @@ func copyDelayed(to io.WriteCloser, from io.Reader) {
 	}
 }
 
-// A member calls a restarted node back on a new connection, which takes four round trips. The node must be admitted,
-// and its first requests must reach all members in time.
+// A restarted node has no connections yet. It must be admitted, and its first requests must reach all members in time.
 func TestFarthestNodeRestartsAndReachesAllMembers(t *testing.T) {
+	tier.Slow(t)
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{Configure: placeFarthest})
 		i := r.Follower()
@@ -90,8 +91,8 @@ func TestFarthestNodeRestartsAndReachesAllMembers(t *testing.T) {
 	})
 }
 
-// The request that starts the target's election may need a new connection.
 func TestLeadershipMovesToTheFarthestNode(t *testing.T) {
+	tier.Slow(t)
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{Configure: placeFarthest})
 		for range 3 {

@@ -3,9 +3,12 @@ package admission
 import (
 	"context"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/testing/protocmp"
 
 	"meridian/cluster/membership/clusterpb"
@@ -48,6 +51,26 @@ func TestResponseOfTheLeaderIsComplete(t *testing.T) {
 	if diff := cmp.Diff(want, got, protocmp.Transform()); diff != "" {
 		t.Errorf("the response (-want +got):\n%s", diff)
 	}
+}
+
+// Both the handshake and its callback open a connection, which takes four round trips of 250 ms and some computation.
+func TestCallbackReachesTheFarthestNode(t *testing.T) {
+	tier.Slow(t)
+	synctest.Test(t, func(t *testing.T) {
+		r := &region{t: t}
+		a := r.start("a", "a:1", openLog(t))
+		b := r.start("b", "b:1", openLog(t))
+		for _, n := range []*Admitter{a, b} {
+			connect := n.cfg.Connect
+			n.cfg.Connect = func(id, address string) (*grpc.ClientConn, error) {
+				time.Sleep(1100 * time.Millisecond)
+				return connect(id, address)
+			}
+		}
+		if got := r.handshake(b, a).Unreached; got != "" {
+			t.Errorf("the callback fails with %q; want no error", got)
+		}
+	})
 }
 
 // A node remembers the run of another from that node's request, and also from its response. The applied index belongs

@@ -57,6 +57,9 @@ func (r *region) connect(sender, address string) (*grpc.ClientConn, error) {
 	call := func(
 		ctx context.Context, _ string, request, reply any, _ *grpc.ClientConn, _ grpc.UnaryInvoker, _ ...grpc.CallOption,
 	) (err error) {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
 		node, ok := r.listening.Load(address)
 		if !ok {
 			return status.Error(codes.Unavailable, "connection refused")
