@@ -85,8 +85,8 @@ func TestLostLinkAmongMoreMembers(t *testing.T) {
 	})
 	runSimulated(t, "while a member is down", func(t *testing.T) {
 		r := newSitesRegion(t, "AABBC", worldSites)
-		r.Cut(3)
 		r.Kill(3)
+		r.Cut(3)
 		r.setCut(0, 4, true)
 		r.setCut(1, 4, true)
 		r.wantOneMove(2)
