@@ -32,6 +32,7 @@
 //     of the command. A full run uses every point, and -faults.short a sample.
 //   - Slow links stretch each step of a membership change. The suite kills a node as soon as the leader logs the step.
 //     A kill that comes too late is repeated.
+//   - For a region in several sites, a second proxy on each link adds the distance, which no repair removes.
 //   - The suite acts as a leader to produce uncommitted entries and late snapshots.
 //   - TestClockSteps runs its nodes in one process, because a single process's clock cannot be stepped from outside.
 package faults

@@ -111,7 +111,7 @@ type result struct {
 // TestFaults runs each scenario of scenarios_test.go as a subtest. The package comment lists the checks
 // that they share.
 func TestFaults(t *testing.T) {
-	for _, s := range scenarios {
+	for _, s := range slices.Concat(scenarios, inSites) {
 		t.Run(strings.ReplaceAll(s.name, " ", "-"), func(t *testing.T) { s.start(t) })
 	}
 	var all sync.WaitGroup // t.Parallel would limit the concurrent scenarios to the number of cores.

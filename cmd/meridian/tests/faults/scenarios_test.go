@@ -4,7 +4,10 @@ package faults
 
 import (
 	"os/exec"
+	"slices"
 	"time"
+
+	"meridian/cmd/meridian/tests/link"
 )
 
 // scenarios lists the subtests of TestFaults. A subtest's name is the scenario's, with hyphens for spaces. The field
@@ -83,6 +86,11 @@ var scenarios = []scenario{
 		name: "slow links", fault: "5 to 40 ms of delay with jitter on all links",
 		pass:   "all nodes serve",
 		steady: true, smooth: true, overlap: 500, run: slowLinks,
+	},
+	{
+		name: "far node", fault: "one node is 170 ms from the two others, and is paused for longer than a lease",
+		pass:   "it serves under steady writes, before and after the pause",
+		steady: true, distances: link.InSites(link.A, link.A, link.C), load: light, overlap: 200, run: serveFarAway,
 	},
 	{
 		name: "lost packets", fault: "the kernel drops a node's packets; connections stay open",
@@ -214,6 +222,48 @@ var scenarios = []scenario{
 		steady: true, root: true, tool: "strace", spare: 1, load: light, overlap: 500, run: killCommands,
 	},
 }
+
+// inSites lists the scenarios for a region in three sites that are 80, 170 and 230 ms apart, with default settings.
+var inSites = slices.Concat(
+	acrossSites("three voters", threeVoters,
+		scenario{
+			name: "site lost", fault: "each site is partitioned while it has the leader",
+			pass:   "others serve; it rejects calls once its lease expires",
+			steady: true, overlap: 200, run: loseSites(threeVoters),
+		},
+		scenario{
+			name: "leader paused", fault: "SIGSTOP of the leader for 0.5 to 20 leases",
+			pass:   "others serve; the resumed node serves nothing stale",
+			steady: true, overlap: 200, run: pauseLeader,
+		},
+		scenario{
+			name: "one-way cuts", fault: "traffic dropped in one direction between two random nodes",
+			pass:   "the third node serves",
+			steady: true, overlap: 200, run: cutOneWay,
+		},
+		scenario{
+			name: "flapping links", fault: "a node partitioned and reconnected every 20 ms to 1 s",
+			pass:    "the common checks pass",
+			overlap: 200, run: flap,
+		},
+	),
+	acrossSites("five voters", fiveVoters,
+		scenario{
+			name: "site lost", fault: "each site is partitioned while it has the leader",
+			pass:   "others serve; it rejects calls once its leases expire",
+			steady: true, overlap: 200, run: loseSites(fiveVoters),
+		},
+		scenario{
+			name: "link lost", fault: "the leader's site is partitioned from one other site",
+			pass:   "the third site serves; all serve again within 15 s",
+			steady: true, overlap: 200, run: loseLink(fiveVoters),
+		},
+		scenario{
+			name: "all killed", fault: "simultaneous kill -9 of all nodes",
+			pass: "all become ready unaided", run: killAll,
+		},
+	),
+)
 
 // sideBySide lists the scenarios that run concurrently, because they mostly wait and check no time limits.
 var sideBySide = []scenario{
