@@ -22,6 +22,8 @@ const (
 	C
 )
 
+func (s Site) String() string { return string(rune('A' + s)) }
+
 // InSites puts host i into sites[i]. Hosts in the same site have no distance.
 func InSites(sites ...Site) Distances {
 	between := [...][3]time.Duration{

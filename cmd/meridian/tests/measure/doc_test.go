@@ -27,6 +27,9 @@
 //	                   the same for one caller that reconnects                  6         9
 //	VaultSigning       call ÷ (primitive + Encrypt)                             1.15
 //	                   call ÷ Vault                                             1
+//	VaultSites         latency of a far call ÷ a near call                                1.1
+//	                   latency of Vault's far call ÷ Meridian's                           100
+//	                   revocation ÷ round trip to the farthest site                       2
 //	RegionReads        three nodes ÷ one node                                   1.2       1.1
 //	RegionWrites       writes per second ÷ bare Raft                            0.6       0.8
 //	                   latency of a single write ÷ bare Raft                    1.5       1.2

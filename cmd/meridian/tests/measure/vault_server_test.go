@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/internal/loadgen"
 )
 
@@ -33,13 +34,15 @@ var vaultGOGC = flag.String("vault.gogc", "400", "GOGC of Vault, whose own defau
 // loaded server some CPU. Meridian tunes its own runtime in this way, so Vault gets the same advantage.
 const vaultGODEBUG = "schedtrace=2147483647"
 
-// vaultConfig is the format string of Vault's configuration. Its arguments are the storage stanza, the address and
-// further listeners. It switches off telemetry and license reporting.
+// vaultConfig is the format string of Vault's configuration. Its arguments are the storage settings, the addresses of
+// the API and the cluster port, and further listeners.
+// It switches off telemetry and license reporting.
 const vaultConfig = `
 %s
 listener "tcp" {
-  address     = %q
-  tls_disable = true
+  address         = %q
+  cluster_address = %q
+  tls_disable     = true
 }
 %s
 disable_mlock = true
@@ -52,13 +55,14 @@ reporting {
 }
 `
 
-// vaultTLSListener is the format string of a TLS listener. Its arguments are the address, and the paths of the
-// certificate and its key.
+// vaultTLSListener is the format string of a TLS listener. Its arguments are the address, that of its cluster port, and
+// the paths of the certificate and its key.
 const vaultTLSListener = `
 listener "tcp" {
-  address       = %q
-  tls_cert_file = %q
-  tls_key_file  = %q
+  address         = %q
+  cluster_address = %q
+  tls_cert_file   = %q
+  tls_key_file    = %q
 }
 `
 
@@ -71,22 +75,44 @@ path "transit/hmac/*" { capabilities = ["update"] }
 
 // vaultServer is a running Vault with a transit key and a file audit device.
 type vaultServer struct {
-	t        testing.TB
-	address  string
-	secure   loadgen.Endpoint // the listener with TLS
-	pid      int
-	token    string // after startVault, a token that has only vaultPolicy
-	version  string
-	auditLog string
+	t              testing.TB
+	dir            string
+	address        string
+	secure         loadgen.Endpoint // the listener with TLS
+	clusterAddress string
+	tlsListener    string // the configuration of the listener with TLS
+	pid            int
+	token          string // after prepareTransit, a token that has only vaultPolicy
+	version        string
+	auditLog       string
 }
 
 // startVault runs the vault binary from PATH until the test ends. The storage backend is "file", or "inmem" as in dev
 // mode. For each of the given key types, it creates a transit key whose name is that type.
 func startVault(t testing.TB, storage string, keyTypes ...string) *vaultServer {
 	t.Helper()
+	v := newVaultServer(t)
+	v.launch(fmt.Sprintf("storage %q { path = %q }", storage, filepath.Join(v.dir, "data")))
+	v.initialize()
+	v.prepareTransit(keyTypes...)
+	return v
+}
+
+// newVaultServer chooses a server's directory and addresses, and does not start it.
+func newVaultServer(t testing.TB) *vaultServer {
+	t.Helper()
 	dir := t.TempDir()
-	v := &vaultServer{t: t, auditLog: filepath.Join(dir, "audit.log")}
-	v.launch(dir, storage)
+	v := &vaultServer{t: t, dir: dir, auditLog: filepath.Join(dir, "audit.log")}
+	addresses := v.freeAddresses(4)
+	v.address = addresses[0]
+	v.clusterAddress = addresses[1]
+	v.tlsListener = v.prepareTLS(addresses[2], addresses[3])
+	return v
+}
+
+// initialize initializes and unseals a new server, makes the root token its token, and returns the unseal key.
+func (v *vaultServer) initialize() string {
+	v.t.Helper()
 	var secrets struct {
 		Keys      []string
 		RootToken string `json:"root_token"`
@@ -96,6 +122,12 @@ func startVault(t testing.TB, storage string, keyTypes ...string) *vaultServer {
 	v.call("sys/unseal", map[string]string{"key": secrets.Keys[0]}, &status)
 	v.version = status.Version
 	v.token = secrets.RootToken
+	return secrets.Keys[0]
+}
+
+// prepareTransit creates the transit keys, the audit device, and the caller's policy and token.
+func (v *vaultServer) prepareTransit(keyTypes ...string) {
+	v.t.Helper()
 	v.call("sys/mounts/transit", map[string]string{"type": "transit"}, nil)
 	v.call("transit/keys/application", map[string]string{"type": "aes256-gcm96"}, nil)
 	for _, keyType := range keyTypes {
@@ -111,25 +143,21 @@ func startVault(t testing.TB, storage string, keyTypes ...string) *vaultServer {
 	v.call("auth/token/create",
 		map[string]any{"policies": []string{"application"}, "no_default_policy": true}, &created)
 	v.token = created.Auth.ClientToken
-	return v
 }
 
-// launch starts the process, and returns when Vault reports that it listens.
-func (v *vaultServer) launch(dir, storage string) {
+// launch starts the process with the given storage settings, and returns when Vault reports that it listens.
+func (v *vaultServer) launch(storage string) {
 	v.t.Helper()
-	addresses := v.freeAddresses(2)
-	v.address = addresses[0]
-	listener := v.prepareTLS(dir, addresses[1])
-	configFile := filepath.Join(dir, "vault.hcl")
-	stanza := fmt.Sprintf("storage %q { path = %q }", storage, filepath.Join(dir, "data"))
-	v.check(os.WriteFile(configFile, fmt.Appendf(nil, vaultConfig, stanza, v.address, listener), 0o600))
-	log, err := os.Create(filepath.Join(dir, "vault.log"))
+	configFile := filepath.Join(v.dir, "vault.hcl")
+	config := fmt.Appendf(nil, vaultConfig, storage, v.address, v.clusterAddress, v.tlsListener)
+	v.check(os.WriteFile(configFile, config, 0o600))
+	log, err := os.Create(filepath.Join(v.dir, "vault.log"))
 	v.check(err)
 	defer log.Close()
 
 	cmd := exec.CommandContext(v.t.Context(), "vault", "server", "-config", configFile)
 	// Vault inherits none of the user's settings or credentials, and does not check for updates.
-	cmd.Env = []string{"HOME=" + dir, "CHECKPOINT_DISABLE=1", "GODEBUG=" + vaultGODEBUG, "GOGC=" + *vaultGOGC}
+	cmd.Env = []string{"HOME=" + v.dir, "CHECKPOINT_DISABLE=1", "GODEBUG=" + vaultGODEBUG, "GOGC=" + *vaultGOGC}
 	cmd.Stdout = log
 	cmd.Stderr = log
 	v.check(cmd.Start())
@@ -164,17 +192,17 @@ func (v *vaultServer) launch(dir, storage string) {
 // freeAddresses returns distinct loopback addresses on which nothing listens.
 func (v *vaultServer) freeAddresses(count int) (addresses []string) {
 	v.t.Helper()
-	for range count {
-		free, err := net.Listen("tcp", "127.0.0.1:0")
-		v.check(err)
-		defer free.Close()
-		addresses = append(addresses, free.Addr().String())
+	ports, reserved, err := devregion.ChoosePorts(0, count)
+	v.check(err)
+	v.t.Cleanup(reserved.Close)
+	for _, port := range ports {
+		addresses = append(addresses, fmt.Sprint("127.0.0.1:", port))
 	}
 	return addresses
 }
 
-// prepareTLS writes a self-signed certificate to dir, sets v.secure, and returns the configuration of that listener.
-func (v *vaultServer) prepareTLS(dir, address string) string {
+// prepareTLS writes a self-signed certificate, sets v.secure, and returns the configuration of that listener.
+func (v *vaultServer) prepareTLS(address, clusterAddress string) string {
 	v.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	v.check(err)
@@ -184,14 +212,14 @@ func (v *vaultServer) prepareTLS(dir, address string) string {
 	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
 	v.check(err)
 	cert := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certDER})
-	certFile := filepath.Join(dir, "tls.crt")
-	keyFile := filepath.Join(dir, "tls.key")
+	certFile := filepath.Join(v.dir, "tls.crt")
+	keyFile := filepath.Join(v.dir, "tls.key")
 	v.check(os.WriteFile(certFile, cert, 0o600))
 	v.check(os.WriteFile(keyFile, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}), 0o600))
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(cert)
 	v.secure = loadgen.Endpoint{Address: address, TLS: &tls.Config{RootCAs: roots}}
-	return fmt.Sprintf(vaultTLSListener, address, certFile, keyFile)
+	return fmt.Sprintf(vaultTLSListener, address, clusterAddress, certFile, keyFile)
 }
 
 // request returns the wire bytes of a request with a JSON body.
