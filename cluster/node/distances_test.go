@@ -212,9 +212,6 @@ func TestReadsWaitForAFarElection(t *testing.T) {
 			for i := 1; i < len(sites); i++ {
 				stops = append(stops, r.repeat(func(ctx context.Context) error { return r.read(ctx, i) }))
 			}
-			for i := 2; i < len(sites); i++ {
-				r.Node(i).SetCannotLead("only node 1 campaigns, because split votes can outlast the wait")
-			}
 			r.Cut(0)
 			time.Sleep(7 * time.Second)
 			for _, stop := range stops {

@@ -300,6 +300,7 @@ func (n *Node) startRaft() error {
 		return r != nil && r.State() == role && r.CurrentTerm() == term
 	}
 	n.raft.Net = raftnet.New(raftnet.Config{
+		Self:          raft.ServerID(n.cfg.NodeID),
 		Streams:       n.transport.Raft(),
 		Timeout:       n.cfg.responseTimeout(),
 		Logger:        logger,

@@ -140,6 +140,9 @@ func (t *Transport) handleVote(
 	resp, err := t.callRaft(ctx, request, nil) // A pre-vote does not change the term.
 	if r, ok := resp.(*raft.RequestPreVoteResponse); ok && r.Granted {
 		t.cfg.Elections.Granted(Vote{Candidate: candidate, Term: r.Term, IsPreVote: true})
+		if candidate < t.cfg.Self {
+			t.rivalsGranted.Add(1)
+		}
 	}
 	return resp, err
 }
