@@ -122,8 +122,6 @@ make_site() {
 join_sites() {
   wire "$2-$3" "$3-$2" "$1" &
   eventually ip link show "$3-$2"
-  ip link set "$2-$3" up # Both ends come up first, because wire cannot write to a device that is down.
-  ip link set "$3-$2" up
   attach_link "$2-$3" "$2"
   attach_link "$3-$2" "$3"
 }
@@ -131,6 +129,7 @@ join_sites() {
 attach_link() {
   ip link set "$1" master "$2" txqueuelen 10000
   bridge link set dev "$1" isolated on
+  ip link set "$1" up
 }
 
 # move_host NAME ADDRESS changes the IP address of a running host.

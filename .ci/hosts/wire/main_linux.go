@@ -4,6 +4,7 @@
 package main
 
 import (
+	"errors"
 	"log"
 	"os"
 	"time"
@@ -29,7 +30,19 @@ func main() {
 	log.Fatal(<-failed)
 }
 
-func createTAP(name string) *os.File {
+// tap is one end of the wire.
+type tap struct{ *os.File }
+
+// Write drops the frame while the device is down, because the two ends do not come up at the same moment.
+func (t tap) Write(frame []byte) (int, error) {
+	n, err := t.File.Write(frame)
+	if errors.Is(err, unix.EIO) {
+		return len(frame), nil
+	}
+	return n, err
+}
+
+func createTAP(name string) tap {
 	const path = "/dev/net/tun"
 	fd, err := unix.Open(path, unix.O_RDWR|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -43,5 +56,5 @@ func createTAP(name string) *os.File {
 	if err := unix.IoctlIfreq(fd, unix.TUNSETIFF, request); err != nil {
 		log.Fatalf("creating the device %s: %v", name, err)
 	}
-	return os.NewFile(uintptr(fd), name)
+	return tap{os.NewFile(uintptr(fd), name)}
 }
