@@ -112,7 +112,7 @@ func BenchmarkVaultSites(b *testing.B) {
 	}
 	row("Stall of Encrypt when the leader's site is lost", func(c *siteCluster) string { return formatRange(c.callStalls) })
 	row("Stall of writes when the leader's site is lost", func(c *siteCluster) string { return formatRange(c.writeStalls) })
-	fmt.Printf("\n%s\n", sitesGoals(clusters[0], vault))
+	fmt.Printf("\n%s\n", sitesRatios(clusters[0], vault))
 	b.ReportMetric(0, "ns/op")
 }
 
@@ -273,18 +273,18 @@ func formatRange(times []time.Duration) string {
 	return fmt.Sprintf("%.1f to %.1f s", slices.Min(times).Seconds(), slices.Max(times).Seconds())
 }
 
-// sitesGoals returns Meridian's ratios beside their goals, as a Markdown table.
-func sitesGoals(meridian, vault *siteCluster) string {
+// sitesRatios returns Meridian's ratios as a Markdown table.
+func sitesRatios(meridian, vault *siteCluster) string {
 	ratio := func(over, under series) float64 {
 		return medianRatio(over.values(latencyMicroseconds), under.values(latencyMicroseconds))
 	}
 	trips := func(took []time.Duration, rtt time.Duration) float64 { return float64(medianTime(took)) / float64(rtt) }
-	return fmt.Sprintf(`| ratio | measured | goal |
-| --- | --- | --- |
-| Meridian's Encrypt in C ÷ in A | %.2f | at most 1.1 |
-| Vault's Encrypt in C ÷ Meridian's | %.0f | over 100 |
-| Meridian's revocation from A ÷ the round trip to C, its farthest site | %.2f | at most 2 |
-| Meridian's revocation from C ÷ the round trip to B, its farthest site | %.2f | at most 2 |
+	return fmt.Sprintf(`| ratio | measured |
+| --- | --- |
+| Meridian's Encrypt in C ÷ in A | %.2f |
+| Vault's Encrypt in C ÷ Meridian's | %.0f |
+| Meridian's revocation from A ÷ the round trip to C, its farthest site | %.2f |
+| Meridian's revocation from C ÷ the round trip to B, its farthest site | %.2f |
 `, ratio(meridian.far, meridian.near), ratio(vault.far, meridian.far),
 		trips(meridian.revokeNear, link.AToC), trips(meridian.revokeFar, link.BToC))
 }
