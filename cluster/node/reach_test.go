@@ -3,6 +3,7 @@ package node_test
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -103,6 +104,29 @@ func TestLostLinkAmongMoreMembers(t *testing.T) {
 		r.setCut(0, 4, true)
 		r.route(4, 1).setCut(true)
 		r.wantOneMove(2, 3)
+	})
+}
+
+// Only node 1 reaches both others, which all look healthy. Without it, they could elect no leader.
+func TestOnlyVoterThatReachesAQuorumCannotBeRemoved(t *testing.T) {
+	tier.Slow(t)
+	runSimulated(t, "ABC", func(t *testing.T) {
+		r := newSitesRegion(t, "ABC", nearSites)
+		r.setCut(0, 2, true)
+		r.wantOneMove(1)
+		for _, through := range r.all() {
+			m := r.Node(through).Membership()
+			for change, err := range map[string]error{
+				"demotion":   m.Assign(t.Context(), nodeName(1), roster.NonVoter, false),
+				"removal":    m.Assign(t.Context(), nodeName(1), roster.Leaving, false),
+				"revocation": m.Revoke(t.Context(), nodeName(1), false, true),
+			} {
+				if err == nil || !strings.Contains(err.Error(), "has lost its link") {
+					t.Errorf("the %s through node %d returned %v, want a rejection that names the link", change, through, err)
+				}
+			}
+		}
+		must.OK(t, r.Node(1).Membership().Assign(t.Context(), nodeName(2), roster.NonVoter, true))
 	})
 }
 

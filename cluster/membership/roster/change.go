@@ -69,13 +69,13 @@ func (r *Region) Reached(id string) bool {
 }
 
 // PickNextLeader returns the target of a leadership transfer: wanted if it is a healthy voter, even if it is already
-// the leader. If wanted is empty, it picks any healthy voter other than the leader. A voter that is about to be demoted
-// or removed never qualifies.
+// the leader. If wanted is empty, it picks a healthy voter other than the leader, with the fewest lost links. A voter
+// that is about to be demoted or removed never qualifies.
 func (r *Region) PickNextLeader(wanted string) (string, error) {
 	if wanted == "" {
 		healthy := r.filterMembers(func(n Node) bool { return r.staysVoter(n) && n.Unfit == "" && n.ID != r.Leader })
 		if len(healthy) > 0 {
-			return healthy[0].ID, nil
+			return slices.MinFunc(healthy, func(a, b Node) int { return len(a.Lost) - len(b.Lost) }).ID, nil
 		}
 		return "", Reject("%s is the only voter that is up: start or promote another first (see meridian cluster status)", r.Leader)
 	}
@@ -100,11 +100,12 @@ func (r *Region) CheckRevocable(id string) error {
 		return nil
 	}
 	up := r.filterMembers(func(n Node) bool { return n.Voter && n.ID != id && !n.Silent })
-	if voters := len(r.voters()); len(up) <= voters/2 {
+	voters := len(r.voters())
+	if len(up) <= voters/2 {
 		return Reject("without %s, only %d of %d voters would respond, which is not a quorum: first start the other "+
 			"voters, join more nodes, or run meridian cluster demote %[1]s", id, len(up), voters)
 	}
-	return nil
+	return checkLinks(up, voters/2+1, id)
 }
 
 // isRevokedKey reports whether key belongs to a revoked node. Nodes removed by ResetToSingleNode also keep their key,

@@ -35,6 +35,8 @@ type Node struct {
 	Silent      bool   // the node is unresponsive
 	Unfit       string // why the node is unhealthy, such as "is sealed"; empty if it is healthy
 	Steady      bool   // the node has been healthy for long enough to be promoted
+	// Lost lists the running members to which the node has lost its link. Both ends of a link list each other.
+	Lost []string
 }
 
 // Region is the input of the membership rules: the desired membership, the actual members, the leader and the time.
@@ -114,8 +116,8 @@ func (r *Region) filterMembers(matches func(Node) bool) []Node {
 	return slices.DeleteFunc(slices.Clone(r.Members), func(n Node) bool { return !matches(n) })
 }
 
-// checkQuorumWithout returns an error unless a majority of the voters that remain without the given node is healthy. It
-// modifies voters.
+// checkQuorumWithout returns an error unless a majority of the voters that remain without the given node is healthy and
+// can elect a leader. It modifies voters.
 func checkQuorumWithout(voters []Node, without string) error {
 	voters = slices.DeleteFunc(voters, func(n Node) bool { return n.ID == without })
 	if len(voters) == 0 {
@@ -136,5 +138,27 @@ func checkQuorumWithout(voters []Node, without string) error {
 			"remove it: meridian cluster remove %[6]s",
 			without, up, len(voters), need, strings.Join(problems, ", "), ids[0])
 	}
-	return nil
+	return checkLinks(slices.DeleteFunc(voters, func(n Node) bool { return n.Unfit != "" }), need, without)
+}
+
+// checkLinks returns an error unless one of the voters reaches a quorum of them, itself included. There must be at least
+// a quorum of voters.
+func checkLinks(voters []Node, quorum int, without string) error {
+	var from, to string
+	for _, candidate := range voters {
+		reached := 0
+		for _, n := range voters {
+			if slices.Contains(candidate.Lost, n.ID) {
+				from = candidate.ID
+				to = n.ID
+			} else {
+				reached++
+			}
+		}
+		if reached >= quorum {
+			return nil
+		}
+	}
+	return Reject("without %s, no voter would reach a quorum, because %s has lost its link to %s: first repair that "+
+		"link (see meridian status)", without, from, to)
 }

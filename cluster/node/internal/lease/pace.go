@@ -52,6 +52,7 @@ func (n *Node) isTooSlow(id NodeID, r *followerRecord, applied uint64, now Insta
 	isExcused := !isBehind || now < r.graceEnd && n.cfg.CommitsAreSlow()
 	travelTime := n.cfg.TravelTime(id)
 	if travelTime == 0 {
+		r.pace = pace{} // An overloaded near server can look distant for a while.
 		return !isExcused
 	}
 

@@ -147,7 +147,22 @@ func (m *Membership) addStatuses(ctx context.Context, s *View) {
 	for i, response := range s.Statuses {
 		s.Members[i].Silent = response.Status == nil
 		s.Members[i].Unfit = peers.UnhealthyReason(response.Status)
+		for _, other := range s.Statuses {
+			if m.isLinkLost(response, other) || m.isLinkLost(other, response) {
+				s.Members[i].Lost = append(s.Members[i].Lost, other.ID)
+			}
+		}
 	}
+}
+
+// isLinkLost reports whether two running members cannot reach each other. Unless a is this node, both must say so,
+// because one's report is briefly outdated after the other has restarted.
+func (m *Membership) isLinkLost(a, b protocol.MemberStatus) bool {
+	if a.Status == nil || b.Status == nil {
+		return false
+	}
+	return a.ID == m.cfg.NodeID && b.Error != "" ||
+		a.Status.Links[b.ID] == protocol.LinkLost && b.Status.Links[a.ID] == protocol.LinkLost
 }
 
 // errConflict means that the desired membership has changed since it was read.
