@@ -48,7 +48,7 @@ func copyDelayed(to io.WriteCloser, from io.Reader) {
 	chunks := make(chan chunk, 1024)
 	defer close(chunks)
 	go func() {
-		defer to.Close()
+		defer func() { _ = to.Close() }() // the other direction may have closed it
 		for c := range chunks {
 			time.Sleep(time.Until(c.due))
 			_, _ = to.Write(c.data) // the other direction notices a broken connection

@@ -278,7 +278,7 @@ func TestSearchThroughAFullPooler(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer application.Close()
+	defer func() { _ = application.Close() }() // the test has its result by then
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	for range 2 {
