@@ -21,8 +21,12 @@ const (
 func findLostLinks(members []*member) {
 	for _, m := range members {
 		for _, other := range members {
-			if m.Status != nil && other.Status != nil && (m.failsToReach(other) || other.failsToReach(m)) {
+			switch {
+			case m == other, m.Status == nil, other.Status == nil:
+			case m.failsToReach(other), other.failsToReach(m):
 				m.lostLinks = append(m.lostLinks, other)
+			default:
+				m.hasLink = true
 			}
 		}
 	}

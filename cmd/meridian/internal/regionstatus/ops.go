@@ -107,6 +107,7 @@ type member struct {
 	notReady string // why it failed that check
 
 	lostLinks []*member // see findLostLinks
+	hasLink   bool      // to any other running member
 }
 
 // mergeMembers merges the statuses of one or more nodes into one member list. The list comes from base, the node that

@@ -124,7 +124,8 @@ func (r *Status) addCorruption(id string, d protocol.DiskStatus) {
 // lease is reported only if hasLeader is set: without a leader it is the region's problem, not each member's.
 func (m *member) notServingProblem(hasLeader bool) string {
 	reason := m.notServingReason()
-	if len(m.lostLinks) > 0 && reason == protocol.NotReadyUnreachable { // Its own advice may name the wrong link.
+	// The node's own advice names an address to check, but may blame a member whose link works.
+	if len(m.lostLinks) > 0 && m.hasLink && reason == protocol.NotReadyUnreachable {
 		return "rejects requests because it has no link to the leader"
 	}
 	switch reason {
