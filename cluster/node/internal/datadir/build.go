@@ -8,13 +8,14 @@ import (
 // buildRecord is the stored history of the builds that have run on a data directory.
 type buildRecord struct {
 	Level uint32 `json:"level"` // the feature level that the build supports
-	Since int64  `json:"since"` // Unix seconds since which only builds of that level have run; 0: always
+	Since int64  `json:"since"` // Unix seconds since which only builds of that level have run
 	Start uint64 `json:"start"` // sequence number of the process that wrote the record
 }
 
 // RecordBuild records that process number start runs a build that supports a feature level. It returns the time since
 // which only builds that support this level have run on the directory. A process that left no record was of the first
-// release.
+// release. A new directory counts from its first start, because it may hold an older region: a restored one, or one
+// whose hosts are being replaced.
 //
 // lastWrite is the timestamp of the region's last write. It is a lower bound for now, so that a clock that is not set
 // yet cannot make the build look old.
@@ -31,9 +32,6 @@ func (id *Identity) RecordBuild(start uint64, level uint32, now, lastWrite time.
 		last = buildRecord{} // there is no record yet
 	}
 	record := buildRecord{Level: level, Since: now.Unix(), Start: start}
-	if start == 1 {
-		record.Since = 0
-	}
 	if last.Start == start-1 && last.Level >= level && last.Since < record.Since {
 		record.Since = last.Since
 	}

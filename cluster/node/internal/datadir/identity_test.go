@@ -112,7 +112,6 @@ func TestLogIsCreatedDespiteALeftoverTemporaryFile(t *testing.T) {
 // the node has supported that level. Each row is one start on the same data directory.
 func TestRecordBuildTracksSinceWhenALevelIsSupported(t *testing.T) {
 	id := openIdentity(t, t.TempDir())
-	always := time.Unix(0, 0)
 	now := time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)
 	at := func(hours int) time.Time { return now.Add(time.Duration(hours) * time.Hour) }
 	for _, tt := range []struct {
@@ -122,8 +121,8 @@ func TestRecordBuildTracksSinceWhenALevelIsSupported(t *testing.T) {
 		hours int
 		want  time.Time
 	}{
-		{"a new data directory", 1, 2, 0, always},
-		{"another start", 2, 2, 1, always},
+		{"a new data directory", 1, 2, 0, at(0)},
+		{"another start", 2, 2, 1, at(0)},
 		// Start 3 is missing. It stands for a start of the first release, which does not call RecordBuild.
 		{"after one of the first release", 4, 2, 2, at(2)},
 		{"another start", 5, 2, 3, at(2)},

@@ -38,6 +38,15 @@ func TestReleasedRegionIsRestored(t *testing.T) {
 	r.restore(backup, rootKey)
 	r.compareRecordedOutput()
 	r.resumeMigrations()
+
+	// The new data directory has not run this build for 24 hours, so the level must not rise above the floor.
+	status := r.statusPage(n).Status
+	if status.BuildAge > time.Hour {
+		t.Errorf("the restored node has run this build for %v, want less than an hour", status.BuildAge)
+	}
+	if status.FeatureLevel != store.FloorLevel {
+		t.Errorf("the restored region has feature level %d, want %d", status.FeatureLevel, store.FloorLevel)
+	}
 }
 
 // restore replaces the stopped node of the first region with a new one that is restored from a backup.
