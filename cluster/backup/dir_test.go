@@ -93,6 +93,41 @@ func TestListInASharedDirectoryNeverGoesBack(t *testing.T) {
 	wantInvalidFile(t, err, "truncated")
 }
 
+// Each step writes a list over that of the previous step, with the newest backup that its writer knows of.
+func TestListNeverLowersItsNewestBackupWithinADataEpoch(t *testing.T) {
+	r, dir := newRegion(t), Dir(t.TempDir())
+	path := dir.ListPath("r1")
+	put := func(epoch string, index uint64) {
+		list := r.list()
+		list.DataEpoch = epoch
+		list.NewestBackup.Index = index
+		r.ok(dir.PutList(list, "a", r.ring))
+	}
+	want := func(when, epoch string, index uint64) {
+		t.Helper()
+		if got := must.Get(ReadRevocationFile(path)).NewestBackup(epoch).Index; got != index {
+			t.Errorf("%s, the %s epoch's newest backup has index %d, want %d", when, epoch, got, index)
+		}
+	}
+	put("first", 7)
+	put("first", 0)
+	want("after a restart", "first", 7)
+	put("first", 5)
+	want("after the node has found its own older backup", "first", 7)
+	put("first", 9)
+	want("after another backup", "first", 9)
+
+	put("second", 3)
+	want("after a restore", "second", 3)
+	want("after a restore", "first", 9)
+
+	damaged := bytes.Replace(must.Get(os.ReadFile(path)), []byte(`"file":"","index":3`), []byte(`"file":"","index":8`), 1)
+	r.ok(os.WriteFile(path, damaged, 0o600))
+	want("in the damaged list", "second", 8)
+	put("second", 4)
+	want("after a damaged list", "second", 4)
+}
+
 func TestSavedBackupReplacesOnlyAnEmptyFileOrAnOlderBackup(t *testing.T) {
 	r, path := newRegion(t), filepath.Join(t.TempDir(), "file")
 	earlier := r.backup()

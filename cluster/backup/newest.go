@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"meridian/cluster/protocol"
 )
 
 // File is a backup in a directory, with its header.
@@ -112,6 +114,20 @@ func (f *RevocationFile) ListsAfter(state Origin) []*RevocationList {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(f.lists), func(l *RevocationList) bool { return !state.Before(l.Origin) })
+}
+
+// NewestBackup returns the backup that the list of a data epoch records, without authenticating that list. The result
+// is zero if there is no such record. f may be nil.
+func (f *RevocationFile) NewestBackup(epoch string) protocol.BackupInfo {
+	if f == nil {
+		return protocol.BackupInfo{}
+	}
+	for _, l := range f.lists {
+		if l.DataEpoch == epoch {
+			return l.NewestBackup
+		}
+	}
+	return protocol.BackupInfo{}
 }
 
 // FindRevocations reads the revocation files that exist among paths, and keeps the newest list of each data epoch of

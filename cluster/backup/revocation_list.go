@@ -41,12 +41,16 @@ type RevocationList struct {
 	Trust      *store.TrustNote     `json:"trust,omitempty"`       // likewise
 	Writer     string               `json:"writer,omitempty"`      // a random id of the process that wrote it
 
+	// NewestBackup is the newest scheduled backup of the data epoch that the file's writers have known of, on any host.
+	// It is zero if they knew of none, or if an older build wrote the list.
+	NewestBackup protocol.BackupInfo `json:"newest_backup,omitzero"`
+
 	KeyRevocations []store.KeyRevocation `json:"-"` // the keys, one line each
 
 	text, fingerprint []byte // set by encodeAndSign or parseList
 }
 
-// NewRevocationList returns the list for a view. The caller sets Members, KeyHolders and Writer.
+// NewRevocationList returns the list for a view. The caller sets Members, KeyHolders, Writer and NewestBackup.
 func NewRevocationList(v *store.View, now time.Time) (*RevocationList, error) {
 	all, err := v.ListedKeyRevocations()
 	users, errUsers := v.UserStatuses()
@@ -104,6 +108,11 @@ func (l *RevocationList) encode(earlier []*RevocationList) ([]byte, error) {
 	return text.Bytes(), nil
 }
 
+// verify authenticates a list that has been signed or parsed.
+func (l *RevocationList) verify(ring keys.Ring) error {
+	return verifyFingerprint(ring, l.binding("list"), l.fingerprint, l.sum())
+}
+
 func (l *RevocationList) sum() []byte {
 	sum := sha256.Sum256(l.text)
 	return sum[:]
@@ -117,9 +126,15 @@ type RevocationFile struct {
 }
 
 // write writes newest followed by the file's lists. newest replaces the first list if that is of the same data epoch.
+// It then inherits that list's NewestBackup if that is newer, because a node that has just started knows only the
+// backups in its own directory.
 func (f *RevocationFile) write(w io.Writer, newest *RevocationList, ring keys.Ring) error {
 	earlier := f.lists
 	if len(earlier) > 0 && earlier[0].DataEpoch == newest.DataEpoch {
+		replaced := earlier[0]
+		if replaced.NewestBackup.Index > newest.NewestBackup.Index && replaced.verify(ring) == nil {
+			newest.NewestBackup = replaced.NewestBackup
+		}
 		earlier = earlier[1:]
 	}
 	if err := newest.encodeAndSign(earlier, ring); err != nil {

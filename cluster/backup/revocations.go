@@ -86,7 +86,7 @@ func (f *RevocationFile) RevocationsSince(state Origin, ring keys.Ring) (s Revoc
 		if l.ClusterID != state.ClusterID {
 			continue
 		}
-		if err = verifyFingerprint(ring, l.binding("list"), l.fingerprint, l.sum()); err != nil {
+		if err = l.verify(ring); err != nil {
 			break
 		}
 		if !l.Before(state) {
@@ -99,8 +99,7 @@ func (f *RevocationFile) RevocationsSince(state Origin, ring keys.Ring) (s Revoc
 // IsAheadOf reports whether the file has an authentic list of the same cluster that is later than state.
 func (f *RevocationFile) IsAheadOf(state Origin, ring keys.Ring) bool {
 	return slices.ContainsFunc(f.lists, func(l *RevocationList) bool {
-		return l.ClusterID == state.ClusterID && state.Before(l.Origin) &&
-			verifyFingerprint(ring, l.binding("list"), l.fingerprint, l.sum()) == nil
+		return l.ClusterID == state.ClusterID && state.Before(l.Origin) && l.verify(ring) == nil
 	})
 }
 

@@ -206,6 +206,7 @@ func (s *Scheduler) writeList(ctx context.Context) time.Duration {
 		return time.Second
 	}
 	list.Writer = s.writerID
+	list.NewestBackup = s.Status().Newest
 	err = s.checkRollback(ctx, dir, list.Origin)
 	if err == nil {
 		err = cmp.Or(dir.PutList(list, s.cfg.Node, s.cfg.Ring), dir.pendingRollback(list.Region))
@@ -290,7 +291,7 @@ func (s *Scheduler) loadNewest(ctx context.Context, dir Dir, origin Origin) {
 	all, err := dir.Backups(origin)
 	s.setResult(ctx, &s.errBackup, "cannot read the backup directory", err)
 	if len(all) > 0 {
-		s.withLock(func() { s.status.Newest = all[len(all)-1] })
+		s.setNewest(all[len(all)-1])
 	}
 }
 
@@ -319,7 +320,7 @@ func (s *Scheduler) claimBackup(ctx context.Context, isRequested bool) bool {
 }
 
 // setNewest stores the region's newest backup. If that backup is new, it triggers a write of the revocation list,
-// because the list should not be older than the backup.
+// because the list names the backup and should not be older than it.
 func (s *Scheduler) setNewest(newest protocol.BackupInfo) {
 	s.withLock(func() {
 		if newest.Index > s.status.Newest.Index {

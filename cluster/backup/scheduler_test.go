@@ -177,6 +177,25 @@ func TestStatusDescribesTheNewestBackup(t *testing.T) {
 	})
 }
 
+// The list must name another member's backup, because a restore may get this host's directory alone.
+func TestListRecordsTheBackupOfAnotherMember(t *testing.T) {
+	tier.Slow(t)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRegion(t)
+		s := r.newServingScheduler()
+		origin := r.manifest().Origin
+		want := protocol.BackupInfo{Node: "b", File: "/backups/of-b.backup", Index: origin.Index, Time: time.Now()}
+		s.cfg.PeerStatuses = func(context.Context) map[string]protocol.BackupStatus {
+			return map[string]protocol.BackupStatus{"b": {Newest: want}}
+		}
+		runScheduler(t, s)
+		file := must.Get(ReadRevocationFile(Dir(s.currentSchedule().To).ListPath("r1")))
+		if diff := cmp.Diff(want, file.NewestBackup(origin.DataEpoch)); diff != "" {
+			t.Errorf("the list's newest backup differs (-want +got):\n%s", diff)
+		}
+	})
+}
+
 // A key is created after a backup has taken its view of the state. It must count as having no backup.
 func TestKeyCreatedDuringABackupCountsAsMissing(t *testing.T) {
 	tier.Slow(t)

@@ -50,8 +50,8 @@ prints the command that joins two more hosts.
 
 BACKUP is a file, or a directory whose newest backup is taken. The nodes take turns
 at backups, so gather those of all hosts in that directory. The command stops if a
-subdirectory or backups.to has a newer backup, or if another host may have one. A
-file that you name is restored regardless.
+subdirectory or backups.to has a newer backup, or if the revocation list shows that
+another host may have one. A file that you name is restored regardless.
 
 Keys, users and access keys that were revoked later stay revoked if the list of
 destroyed keys is beside the backup, in backups.to, or named by --destroyed.
