@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -26,7 +27,8 @@ func argumentPlaceholder(c *cobra.Command, index int) string {
 }
 
 // checkArguments rejects a positional argument that is empty or blank, because it usually comes from an unset variable
-// in a script. A PLAINTEXT may be blank, and an ARGUMENT belongs to another program.
+// in a script. A PLAINTEXT may be blank, and an ARGUMENT belongs to another program. Except in a revocation, it also
+// rejects a list that goes on after --reason.
 func checkArguments(c *cobra.Command, args []string) error {
 	for i, arg := range args {
 		placeholder := argumentPlaceholder(c, i)
@@ -35,7 +37,11 @@ func checkArguments(c *cobra.Command, args []string) error {
 			return fmt.Errorf("argument %d is empty: pass a value", i+1)
 		}
 	}
-	return nil
+	if c.Annotations[revocationAnnotation] != "" {
+		return nil
+	}
+	_, err := SplitAtReason(c, args)
+	return err
 }
 
 // flagBeforeAnnotation is the format of a command's annotation that names the flag before a positional argument.
@@ -43,10 +49,18 @@ const flagBeforeAnnotation = "meridian-flag-before-%d"
 
 // recordPosition notes which positional argument comes next, because pflag keeps no order of flags and arguments.
 func (v checkedValue) recordPosition() {
-	if v.command.Annotations == nil {
-		v.command.Annotations = map[string]string{}
+	at := v.command.Flags().NArg()
+	setAnnotation(v.command, fmt.Sprintf(flagBeforeAnnotation, at), v.flag.Name)
+	if v.flag.Name == "reason" {
+		setAnnotation(v.command, reasonAtAnnotation, strconv.Itoa(at))
 	}
-	v.command.Annotations[fmt.Sprintf(flagBeforeAnnotation, v.command.Flags().NArg())] = v.flag.Name
+}
+
+func setAnnotation(c *cobra.Command, name, value string) {
+	if c.Annotations == nil {
+		c.Annotations = map[string]string{}
+	}
+	c.Annotations[name] = value
 }
 
 // FollowsFlag reports whether the positional argument at index comes directly after the named flag and its value.

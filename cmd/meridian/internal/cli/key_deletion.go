@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"time"
 
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -32,6 +33,16 @@ func DeletionFields(deleteAt string) []string {
 		"  purged", PurgeDate(deleteAt) + " at the earliest, after which data encrypted under it is lost",
 		"  backups", "outlast both dates: each one from before the purge still holds the key",
 	}
+}
+
+// CheckDeletedBy fails if a key's deletion is already scheduled for a later day than deleteAt. A repeated deletion keeps
+// its date, so the caller would miss its deadline.
+func CheckDeletedBy(k kms.Key, deleteAt string) error {
+	if asked := cliout.FormatDate(deleteAt); k.DeleteAt != "" && cliout.FormatDate(k.DeleteAt) > asked {
+		return fmt.Errorf("its deletion is already scheduled, for a later day than %s; to change the day, first run "+
+			"meridian key undelete %s", asked, k.ID)
+	}
+	return nil
 }
 
 // IsDeletedEverywhere reports whether a key's deletion was scheduled for all its regions.

@@ -12,6 +12,8 @@ import (
 type keyChange struct {
 	action  string   // completes the question for several keys, such as "disable"
 	preview []string // label and value pairs that follow the list of keys
+	// isRevocation lets the change go on past an argument that is no key.
+	isRevocation bool
 	// prepare looks up and checks a key. It sets k.Done to leave the key unchanged, unless the key is alone.
 	prepare func(ctx context.Context, k *cli.SetKey) error
 	// confirmAlone asks about a single key. If it is nil, a single key needs no confirmation.
@@ -24,7 +26,8 @@ type keyChange struct {
 const setHelp = `For several keys or --tag, the command shows the set, asks once, goes on past a
 failure, and reports each key. It can be repeated. --tag needs kms:ListKeys, and
 kms:ListResourceTags on all keys. It fails if the set is empty or may be
-incomplete. The set is this region's keys, so it misses the partner's --local keys.`
+incomplete. The set is this region's keys, so it misses the partner's --local keys.
+A named key that cannot be changed fails the command, unless it is as wanted.`
 
 // doneSkipped is the result of a key that a set leaves out. The key's note says why.
 const doneSkipped = "skipped"
@@ -34,6 +37,11 @@ type printAlone func() error
 
 // run checks the keys, asks once, changes them, and reports each. It goes on past a key that fails.
 func (c keyChange) run(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, refs, tags []string) error {
+	if !c.isRevocation {
+		if err := s.CheckKeyForms(ctx, refs); err != nil {
+			return err
+		}
+	}
 	set, err := s.SelectKeys(ctx, refs, tags, c.prepare)
 	if err != nil {
 		return err
@@ -90,11 +98,11 @@ func skip(k *cli.SetKey, reason string) {
 	k.Note = reason
 }
 
-// skipIfStateForbids skips a key of a set if err says that its state forbids action, as when a tenant is suspended or
+// skipIfStateForbids skips a match of --tag if err says that its state forbids action, as when a tenant is suspended or
 // leaves while the command runs. It returns any other error.
 func skipIfStateForbids(k *cli.SetKey, action string, err error) error {
 	for _, state := range []string{protocol.StateDisabled, protocol.StatePendingDeletion, protocol.StatePendingImport} {
-		if code := protocol.StateRuleOf(action).ErrorCode(state); !k.IsAlone && code != "" && kms.HasErrorCode(err, code) {
+		if code := protocol.StateRuleOf(action).ErrorCode(state); !k.IsNamed && code != "" && kms.HasErrorCode(err, code) {
 			skip(k, "its state is "+state)
 			return nil
 		}
