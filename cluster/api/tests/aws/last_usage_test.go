@@ -32,7 +32,7 @@ func newUnusedKey(t *testing.T, h *apitest.Harness) lastUsage {
 	return lastUsage{KeyId: h.NewKey(t), KeyCreationDate: now, TrackingStartDate: now}
 }
 
-func TestLastUsageIsNeverEmptyWhileANodeIsSilent(t *testing.T) {
+func TestLastUsageIsNeverEmptyOrOldWhileANodeIsSilent(t *testing.T) {
 	h := apitest.NewHarness(t, api.Limits{})
 	used := newUnusedKey(t, h)
 	unused := newUnusedKey(t, h)
@@ -46,6 +46,20 @@ func TestLastUsageIsNeverEmptyWhileANodeIsSilent(t *testing.T) {
 	wantLastUsage(t, h, used)
 	r := h.FailsAWS(t, "KMSInternalException", "GetKeyLastUsage", apitest.Fields{"KeyId": unused.KeyId})
 	apitest.Says(t, r, "has not responded")
+
+	h.Clock.Advance(59 * time.Minute)
+	wantLastUsage(t, h, used)
+	h.Clock.Advance(2 * time.Minute)
+	h.FailsAWS(t, "KMSInternalException", "GetKeyLastUsage", apitest.Fields{"KeyId": used.KeyId})
+}
+
+func TestLastUsageMayBeOldIfAllNodesRespond(t *testing.T) {
+	h := apitest.NewHarness(t, api.Limits{})
+	want := newUnusedKey(t, h)
+	h.Encrypt(t, want.KeyId, "AA==")
+	want.KeyLastUsage.Timestamp = h.Clock.Now().Unix()
+	h.Clock.Advance(24 * time.Hour)
+	wantLastUsage(t, h, want)
 }
 
 // A node that has lost its counts may have used the key. Only a TrackingStartDate after the key's creation says so.

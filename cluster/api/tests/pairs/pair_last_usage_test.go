@@ -2,12 +2,13 @@ package pairs_test
 
 import (
 	"testing"
+	"time"
 
 	"meridian/cluster/api/tests/apitest"
 )
 
-// Each region counts only its own uses, so neither may report that a paired key was never used.
-func TestLastUsageOfAPairedKeyIsNeverEmpty(t *testing.T) {
+// Each region counts only its own uses, so neither may report that a paired key was never used, or is idle.
+func TestLastUsageOfAPairedKeyIsNeverEmptyOrOld(t *testing.T) {
 	w := newPairedWorld(t, 0)
 	key := w.a.NewKey(t)
 	w.settle()
@@ -15,4 +16,9 @@ func TestLastUsageOfAPairedKeyIsNeverEmpty(t *testing.T) {
 	request := apitest.Fields{"KeyId": key}
 	apitest.Says(t, w.b.OkAWS(t, "GetKeyLastUsage", request), `"Timestamp":`)
 	apitest.Says(t, w.a.FailsAWS(t, apitest.AWSUnsupported, "GetKeyLastUsage", request), "another region may have used it")
+
+	w.b.Clock.Advance(59 * time.Minute)
+	apitest.Says(t, w.b.OkAWS(t, "GetKeyLastUsage", request), `"Timestamp":`)
+	w.b.Clock.Advance(2 * time.Minute)
+	apitest.Says(t, w.b.FailsAWS(t, apitest.AWSUnsupported, "GetKeyLastUsage", request), "no use of it in the last hour")
 }
