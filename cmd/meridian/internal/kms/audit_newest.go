@@ -37,6 +37,7 @@ func (search *AuditSearch) ReadNewest(
 	if err != nil {
 		return rows, err
 	}
+	searched := []*Client{search.c}
 	missing := search.c.AskPartner(ctx, func(partner *Client) error {
 		there, err := search.InPartner(ctx, partner)
 		if err != nil {
@@ -45,9 +46,11 @@ func (search *AuditSearch) ReadNewest(
 		other, err := there.readNewestInRegion(ctx, limits, omit)
 		if err == nil {
 			rows.addRegion(other, search.c.PartnerIDs(ctx)[0])
+			searched = append(searched, partner)
 		}
 		return err
 	})
+	missing = search.c.UnsearchedRegions(ctx, missing, searched...)
 	if len(missing) > 0 {
 		rows.Notes = append(rows.Notes, UnsearchedText(missing))
 	}

@@ -10,9 +10,9 @@ import (
 	"meridian/cmd/meridian/internal/kms"
 )
 
-// warnOfPartner says that a command has not read the audit log of the region's partner.
-func warnOfPartner(ctx context.Context, s *cli.Session) {
-	regions := s.PartnerIDs(ctx)
+// warnOfOtherRegions says that a command has not read the audit logs of the partner and other linked regions.
+func warnOfOtherRegions(ctx context.Context, s *cli.Session) {
+	regions := s.UnsearchedRegions(ctx, nil, &s.Client)
 	if len(regions) > 0 {
 		s.WarnAlways("%s", kms.UnsearchedText(regions))
 	}
@@ -28,8 +28,9 @@ type partnerCoverage struct {
 // of the partner, and sets s.outage.
 func (s *searchRun) fetchPair(ctx context.Context, search *kms.AuditSearch) error {
 	var isMerged bool
-	var mergeErr error
-	s.view.UnsearchedRegions = s.AskPartner(ctx, func(partner *kms.Client) error {
+	var fetchErr error
+	var searched []*kms.Client
+	missing := s.AskPartner(ctx, func(partner *kms.Client) error {
 		there, err := search.InPartner(ctx, partner)
 		if err != nil {
 			return err
@@ -40,20 +41,29 @@ func (s *searchRun) fetchPair(ctx context.Context, search *kms.AuditSearch) erro
 		defer own.stop()
 		other := newRegionLog(s.Target.Partner.ID, there.Pages(ctx), s.view.Partner.add)
 		defer other.stop()
-		mergeErr = s.merge(own, other)
+		fetchErr = s.merge(own, other)
 		s.outage = own.err
-		if mergeErr != nil { // there is no result
+		if fetchErr != nil { // there is no result
 			return nil
+		}
+		if other.err == nil {
+			searched = append(searched, partner)
 		}
 		return other.err
 	})
-	switch {
-	case !isMerged:
-		return s.fetchAll(ctx, search)
-	case mergeErr == nil && s.outage != nil:
-		s.view.UnsearchedRegions = append(s.view.UnsearchedRegions, s.Target.Region)
+	if !isMerged {
+		fetchErr = s.fetchAll(ctx, search)
 	}
-	return mergeErr
+	switch {
+	case fetchErr != nil:
+		return fetchErr
+	case s.outage != nil:
+		missing = append(missing, s.Target.Region)
+	default:
+		searched = append(searched, &s.Client)
+	}
+	s.view.UnsearchedRegions = s.UnsearchedRegions(ctx, missing, searched...)
+	return nil
 }
 
 // merge handles the records of two regions in order of time. It continues if the partner fails, or own is unavailable.

@@ -193,7 +193,7 @@ func (v *verifyView) searchRegion(ctx context.Context, s *cli.Session, _ []strin
 	}
 	v.UnreachableNodes = slices.Compact(slices.Sorted(slices.Values(v.UnreachableNodes)))
 	if len(v.Records) < len(v.Reports) {
-		warnOfPartner(ctx, s)
+		warnOfOtherRegions(ctx, s)
 	}
 	return v.finish(s.Printer)
 }
