@@ -122,7 +122,7 @@ func ProbeOutcome(code string) string {
 	case protocol.CodeForbiddenNoPermission, protocol.CodeNoPermission:
 		return auditsearch.OutcomeProbeDenied
 	case protocol.CodeForbiddenKeyNotFound, protocol.CodeForbiddenAliasNotFound, protocol.CodeEntityNotExistUser,
-		protocol.CodeEntityNotExistPolicy:
+		protocol.CodeEntityNotExistPolicy, protocol.CodeInvalidParameterWrongRegion:
 		return auditsearch.OutcomeProbeNotFound
 	}
 	return code

@@ -20,7 +20,7 @@ func (s *Session) PartnerWithDefaultKey(ctx context.Context, k kms.Key) (string,
 		return "", err
 	}
 	arn := awsARN{region: partner.RegionID, account: partner.AccountID, resource: protocol.FirstAlias}
-	found, err := s.Describe(ctx, arn.native())
+	found, err := s.Probe().Describe(ctx, arn.native())
 	switch {
 	case IsPermissionDenied(err), clierr.ExitCode(err) == clierr.ExitNotFound:
 		return "", nil // it is not k, which the caller can describe
