@@ -26,9 +26,10 @@ func ReadFile(path string, limit int) ([]byte, error) {
 	return Read(f, path, limit)
 }
 
-// Read reads a stream of at most limit bytes. name identifies the stream in the error for a longer stream.
+// Read reads a stream of at most limit bytes. name identifies the stream in the error for a longer stream. A regular
+// file takes a single buffer of its size.
 func Read(r io.Reader, name string, limit int) ([]byte, error) {
-	var data []byte
+	data := make([]byte, 0, min(sizeHint(r), int64(limit))+1) // one more byte, to detect the end
 	for {
 		if len(data) == cap(data) {
 			full := data
@@ -48,4 +49,14 @@ func Read(r io.Reader, name string, limit int) ([]byte, error) {
 			return nil, err
 		}
 	}
+}
+
+// sizeHint returns the size of r if it is a regular file, and otherwise a size that suits short input.
+func sizeHint(r io.Reader) int64 {
+	if f, ok := r.(*os.File); ok {
+		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+			return info.Size()
+		}
+	}
+	return 512
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -21,6 +23,21 @@ func TestReadAcceptsTheLimitAndRejectsOneByteMore(t *testing.T) {
 		if !errors.Is(err, ErrTooLong) || err.Error() != want {
 			t.Errorf("one byte more than %d: got %v, want ErrTooLong with the message %q", limit, err, want)
 		}
+	}
+}
+
+func TestReadFileNeedsOnlyTheSizeOfTheFile(t *testing.T) {
+	const size = 5000
+	path := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(path, make([]byte, size), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	got, err := ReadFile(path, MaxConfigBytes)
+	if err != nil || len(got) != size || cap(got) != size+1 {
+		t.Errorf("got %d bytes in a buffer of %d, %v; want %d in %d", len(got), cap(got), err, size, size+1)
+	}
+	if _, err := ReadFile(path, size-1); !errors.Is(err, ErrTooLong) {
+		t.Errorf("one byte over the limit: got %v, want ErrTooLong", err)
 	}
 }
 

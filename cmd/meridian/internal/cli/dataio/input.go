@@ -33,7 +33,11 @@ func readInputWith(
 		return nil, err
 	}
 	defer input.Close()
-	data, err := read(input, label, limit)
+	var source io.Reader = input
+	if path == "" || path == "-" {
+		source = s.In // unwrapped, so that read can see the size of a redirected file
+	}
+	data, err := read(source, label, limit)
 	if err != nil {
 		return nil, clierr.UsageError("%w", err)
 	}
