@@ -26,7 +26,7 @@ func TestDigestFileHoldsOneDigest(t *testing.T) {
 		"ONE  a b\n", "\nONE *a\r\n\r\n", "ONE\ta", "ONE  a\x00", `\ONE  a\\b`, "ONE  TWO\n", "ONE  caf\xe9\n",
 		"ONE  blobs/sha256/TWO", fill("ONE")[:32] + "\n" + fill("ONE")[32:],
 	} {
-		if got, err := parseDigestFile("sums", []byte(fill(text))); err != nil || !bytes.Equal(got, want[:]) {
+		if got, err := parseSums([]byte(fill(text))); err != nil || !bytes.Equal(got, want[:]) {
 			t.Errorf("%q: got %x, %v; want the digest", text, got, err)
 		}
 	}
@@ -35,7 +35,7 @@ func TestDigestFileHoldsOneDigest(t *testing.T) {
 		"ONE  a,TWO  b", "ONE  aTWO  b", `ONE  a\nTWO  b`,
 		"ONE TWO", "ONE  a\n\nother text", "SHA256 (a) = ONE\nSHA256 (b) = TWO\n",
 	} {
-		_, err := parseDigestFile("sums", []byte(fill(text)))
+		_, err := parseSums([]byte(fill(text)))
 		wantUsageError(t, fmt.Sprintf("%q", text), err, "more than one line or digest")
 	}
 }
@@ -45,7 +45,7 @@ func TestDigestFileHoldsOneDigest(t *testing.T) {
 func TestLongDigestMayBeWrappedAtTheLengthOfAShortOne(t *testing.T) {
 	want := sha512.Sum384(nil)
 	text := fmt.Sprintf("%x\n%x\n", want[:32], want[32:])
-	if got, err := parseDigestFile("sum", []byte(text)); err != nil || !bytes.Equal(got, want[:]) {
+	if got, err := parseSums([]byte(text)); err != nil || !bytes.Equal(got, want[:]) {
 		t.Errorf("got %x, %v; want the digest", got, err)
 	}
 }
@@ -65,7 +65,7 @@ func TestDigestFileMayBeAPipe(t *testing.T) {
 func FuzzParseDigestFile(f *testing.F) {
 	f.Add(fmt.Appendf(nil, "%x  a\n", sha256.Sum256(nil)))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if digest, err := parseDigestFile("sums", data); err == nil && !slices.Contains(crypto.DigestLengths(), len(digest)) {
+		if digest, err := parseSums(data); err == nil && !slices.Contains(crypto.DigestLengths(), len(digest)) {
 			t.Errorf("%q: got a digest of %d bytes", data, len(digest))
 		}
 	})
@@ -111,4 +111,9 @@ func TestExplicitDigest(t *testing.T) {
 			t.Errorf("%s: explicitDigest() returned %x, %v; want a usage error", name, got, err)
 		}
 	}
+}
+
+// parseSums parses the content of a --digest-file.
+func parseSums(data []byte) ([]byte, error) {
+	return (&messageFlags{digestFile: "sums"}).parseDigestFile(data)
 }
