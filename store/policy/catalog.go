@@ -13,6 +13,7 @@ type Catalog struct {
 	Permissions  []Permission
 	Unrestricted []string            // actions that every caller may use
 	RootOnly     []string            // actions that only root may use, whatever a policy says
+	AWSOnly      []string            // actions of AWS KMS for features that Meridian lacks
 	Synonyms     map[string][]string // maps a commonly mistaken name, in lower case, to the right permissions
 
 	// The rest is optional. The linter makes no finding that depends on a missing value.
@@ -20,6 +21,7 @@ type Catalog struct {
 	Partner         Naming // the region whose ARNs this one accepts in requests
 	Now             time.Time
 	KeyExists       func(id string) bool
+	KeyOfAlias      func(alias string) (id string) // "" if the alias cannot be resolved; needs Region and Account
 	UserExists      func(name string) bool
 }
 
@@ -29,6 +31,7 @@ type Permission struct {
 	// Resource is an ARN with the placeholders REGION, ACCOUNT, KEYID, NAME (of an alias), USERNAME and POLICYNAME.
 	Resource   string
 	HasContext bool // requests can have an encryption context
+	IsCrypto   bool // the action uses key material
 }
 
 // target is a permission with the resources that it has in the catalog's region.

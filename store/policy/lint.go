@@ -3,7 +3,6 @@ package policy
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -24,6 +23,7 @@ type Finding struct {
 	IsVoid  bool `json:"-"` // the statement is a Deny that has no part that works as meant
 	// IsVoidException is set for an entry in an Allow's NotAction or NotResource that certainly excludes nothing.
 	IsVoidException bool `json:"-"`
+	IsMissingKey    bool `json:"-"` // the entry is the id of a key that the region does not have, or no longer has
 }
 
 func (f Finding) String() string {
@@ -33,6 +33,7 @@ func (f Finding) String() string {
 const (
 	neverMatches    = "never matches"
 	excludesNothing = "excludes no cryptographic action"
+	removeAWSAction = "Meridian lacks this action of AWS KMS, so remove it"
 )
 
 // Lint checks a policy for users. It does not report actions and resources of other services.
@@ -88,18 +89,14 @@ func (l *linter) lint(p *Policy) []Finding {
 
 // report adds a finding, and returns it for further changes.
 func (l *linter) report(element, value, problem, correction string) *Finding {
-	weakens := l.statement.Deny && (element == "Action" || element == "Resource")
+	weakens := l.statement.Deny && (element == "Action" || element == "Resource") && correction != removeAWSAction
 	l.findings = append(l.findings, Finding{
 		Statement: l.number, Element: element, Value: value, Problem: problem, Correction: correction, Weakens: weakens,
 	})
 	return &l.findings[len(l.findings)-1]
 }
 
-var cryptographicAction = regexp.MustCompile(`crypt|DataKey|Sign|Verify|Mac$`)
-
-func (t target) isCryptographic() bool {
-	return t.isOnKey() && cryptographicAction.MatchString(t.Action)
-}
+func (t target) isCryptographic() bool { return t.isOnKey() && t.IsCrypto }
 
 // checkAliases reports the aliases among the statement's resources if it has cryptographic actions, because those are
 // authorized on the key. It returns whether there were any. An alias beside a pattern for all keys does no harm.
@@ -116,11 +113,37 @@ func (l *linter) checkAliases(problem, advice string) bool {
 	})
 	before := len(l.findings)
 	for _, entry := range s.resources.entries {
-		if text := entry.String(); anyIntersects(onAliases, text) && !anyIntersects(operations, text) {
+		text := entry.String()
+		if anyIntersects(onAliases, text) && !anyIntersects(operations, text) && !l.isAliasBesideKey(entry) {
 			l.report(s.resources.element("Resource"), text, problem, l.resourceCorrection(text, operations)+advice)
 		}
 	}
 	return len(l.findings) > before
+}
+
+// isAliasBesideKey reports whether a resource is an alias whose key the statement names too. An alias that does not
+// exist counts if it stands beside a missing key, because a key's aliases are deleted with it.
+func (l *linter) isAliasBesideKey(entry pattern) bool {
+	entries := l.statement.resources.entries
+	prefix := "acs:kms:" + l.Region + ":" + l.Account + ":"
+	_, name, _ := strings.Cut(entry.String(), ":alias/")
+	alias := "alias/" + name
+	if l.KeyOfAlias == nil || len(entries) == 1 || name == "" || strings.ContainsAny(name, "*?") ||
+		!entry.match(prefix+alias) {
+		return false
+	}
+	id := l.KeyOfAlias(alias)
+	if id == "" {
+		return slices.ContainsFunc(entries, l.isMissingKey)
+	}
+	return slices.ContainsFunc(entries, func(p pattern) bool { return p.match(prefix + "key/" + id) })
+}
+
+// isMissingKey reports whether a resource has the id of a key that does not exist.
+func (l *linter) isMissingKey(entry pattern) bool {
+	_, id, _ := strings.Cut(entry.String(), ":key/")
+	_, isKeyID := crypto.ParseKeyID(id)
+	return isKeyID && l.KeyExists != nil && !l.KeyExists(id)
 }
 
 // checkExceptions reports the aliases in an Allow's NotResource, and marks the statement's findings, which begin at the
@@ -149,8 +172,10 @@ func (l *linter) checkDeny(first int) {
 		l.isVoid = l.isVoid || !slices.ContainsFunc(reachable, target.isCryptographic)
 	}
 	for i := first; i < len(l.findings) && (l.isVoid || len(reachable) == 0); i++ {
-		l.findings[i].Weakens = true
-		l.findings[i].IsVoid = true
+		if f := &l.findings[i]; f.Correction != removeAWSAction {
+			f.Weakens = true
+			f.IsVoid = true
+		}
 	}
 }
 
@@ -236,15 +261,17 @@ func (l *linter) checkResources() bool {
 		switch {
 		case s.isOtherServicesResource(text):
 		case !anyIntersects(actionTargets, text):
-			l.report(s.resources.element("Resource"), text, neverMatches, l.resourceCorrection(text, actionTargets))
+			if !l.isAliasBesideKey(entry) {
+				l.report(s.resources.element("Resource"), text, neverMatches, l.resourceCorrection(text, actionTargets))
+			}
 		case isKeyID && l.isNewKey:
 			l.report(s.resources.element("Resource"), text, neverMatches, "a new key gets a new id, so write *")
-		case isKeyID && l.KeyExists != nil && !l.KeyExists(keyID) && l.Partner.Region != "":
+		case l.isMissingKey(entry) && l.Partner.Region != "":
 			l.report(s.resources.element("Resource"), text, "matches no key of this region",
-				"check the id, unless it is a local key of "+l.Partner.Region)
-		case isKeyID && l.KeyExists != nil && !l.KeyExists(keyID):
+				"check the id, unless it is a local key of "+l.Partner.Region).IsMissingKey = true
+		case l.isMissingKey(entry):
 			l.report(s.resources.element("Resource"), text, neverMatches,
-				"this region has no such key; meridian key list shows the ids")
+				"this region has no such key; meridian key list shows the ids").IsMissingKey = true
 		}
 	}
 	return len(l.findings) > before

@@ -70,6 +70,8 @@ func (l *linter) actionCorrection(entry pattern) string {
 			return ""
 		}
 		return "only root may use it, regardless of policies"
+	case slices.ContainsFunc(l.AWSOnly, entry.match):
+		return removeAWSAction
 	case l.Synonyms[strings.ToLower(action)] != nil:
 		return "write " + strings.Join(l.Synonyms[strings.ToLower(action)], " and ")
 	case textCorrection(action) != "":

@@ -66,7 +66,7 @@ func TestLinterIgnoresOnlyWellFormedARNsOfOtherServices(t *testing.T) {
 func TestLinterFindsVoidExceptions(t *testing.T) {
 	const key = "acs:kms:REGION:ACCOUNT:key/KEYID"
 	catalog := Catalog{Permissions: []Permission{
-		{Action: ActionDecrypt, Resource: key},
+		{Action: ActionDecrypt, Resource: key, IsCrypto: true},
 		{Action: "kms:DeleteAlias", Resource: key},
 		{Action: "kms:DeleteAlias", Resource: "acs:kms:REGION:ACCOUNT:alias/NAME"},
 		{Action: "kms:ListAliases", Resource: "acs:kms:REGION:ACCOUNT:alias"},
@@ -103,11 +103,12 @@ func TestLinterRatesHowMuchOfADenyWorks(t *testing.T) {
 	)
 	catalog := Catalog{
 		Permissions: []Permission{
-			{Action: ActionDecrypt, Resource: key, HasContext: true},
+			{Action: ActionDecrypt, Resource: key, HasContext: true, IsCrypto: true},
 			{Action: "kms:DeleteAlias", Resource: key},
 			{Action: "kms:DeleteAlias", Resource: "acs:kms:REGION:ACCOUNT:alias/NAME"},
 		},
 		Now:       time.Date(2027, 1, 31, 0, 0, 0, 0, time.UTC),
+		AWSOnly:   []string{"kms:CreateGrant"},
 		KeyExists: func(string) bool { return false },
 	}
 	for _, c := range []struct{ fields, want string }{
@@ -116,6 +117,9 @@ func TestLinterRatesHowMuchOfADenyWorks(t *testing.T) {
 		{`'Action':'kms:*Alias','Resource':'acs:kms:*:*:alias/a'`, "all"},
 		{`'Action':'kms:*','Resource':['acs:kms:*:*:alias/a','acs:kms:*:*:key/*']`, "all"},
 		{`'NotAction':'kms:Decrpyt','Resource':'*'`, "all"},
+		{`'Action':'kms:CreateGrant','Resource':'*'`, "all"},
+		{`'Action':['kms:Decrypt','kms:*Grant'],'Resource':'*'`, "all"},
+		{`'Action':['kms:Decrpyt','kms:CreateGrant'],'Resource':'*'`, "none"},
 		{everyKey + when("Bool", KeyMFA, `'false'`), "all"},
 		{everyKey + when("StringNotEquals", "kms:tag/a", `'$x'`), "all"},
 		{`'Action':['kms:Decrypt','kms:Decrpyt'],'Resource':'*'`, "part"},

@@ -21,6 +21,15 @@ var policyCatalog = sync.OnceValue(buildPolicyCatalog)
 // being created, and for a search by tags.
 var authorizedOnAllKeys = []string{"kms:TagResource", "kms:SetKeyPolicy", "kms:ListTagResources"}
 
+// awsOnlyActions lists the actions of AWS KMS for features that Meridian lacks. An action that only has another name
+// here does not belong among them, because a Deny of it leaves something open.
+var awsOnlyActions = []string{
+	"kms:CreateGrant", "kms:ListGrants", "kms:ListRetirableGrants", "kms:RetireGrant", "kms:RevokeGrant",
+	"kms:ConnectCustomKeyStore", "kms:CreateCustomKeyStore", "kms:DeleteCustomKeyStore",
+	"kms:DescribeCustomKeyStores", "kms:DisconnectCustomKeyStore", "kms:UpdateCustomKeyStore",
+	"kms:SynchronizeMultiRegionKey", "kms:UpdatePrimaryRegion",
+}
+
 // buildPolicyCatalog derives the policy catalog from the table of actions: the permissions that a policy can grant,
 // those that only root has, the actions that need none, and the permissions that each action name stands for.
 func buildPolicyCatalog() policy.Catalog {
@@ -31,6 +40,7 @@ func buildPolicyCatalog() policy.Catalog {
 		"kms:sign":         {"kms:AsymmetricSign"},
 		"kms:verify":       {"kms:AsymmetricVerify"},
 	}}
+	c.AWSOnly = awsOnlyActions
 	services := map[string][]string{
 		protocol.KMSVersion:      {"kms:"},
 		protocol.RAMVersion:      {"ram:"},
@@ -67,7 +77,9 @@ func expandPermission(a *protocol.Action, permission protocol.Permission) (all [
 		forms = append(forms, string(protocol.ResourceKeys)+"/*")
 	}
 	for _, form := range forms {
-		all = append(all, policy.Permission{Action: permission.Action, Resource: form, HasContext: a.HasContext})
+		all = append(all, policy.Permission{
+			Action: permission.Action, Resource: form, HasContext: a.HasContext, IsCrypto: a.Kind == protocol.KindCrypto,
+		})
 	}
 	return all
 }

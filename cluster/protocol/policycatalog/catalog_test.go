@@ -28,6 +28,9 @@ func lintCatalog() *policy.Catalog {
 	c.Account = "123"
 	c.Now = lintNow
 	c.KeyExists = func(id string) bool { return id == lintKey }
+	c.KeyOfAlias = func(alias string) string {
+		return map[string]string{"alias/pay": lintKey, "alias/hr": lintOtherKey}[alias]
+	}
 	c.UserExists = func(name string) bool { return name == "app" }
 	return &c
 }
@@ -73,6 +76,7 @@ func TestLinterNamesTheCorrection(t *testing.T) {
 		deny("*", "acs:ksm:*:*:key/*"):                                                       "authorized on",
 		deny("*", "acs:cms:*:*:alarm/*"):                                                     "",
 		denyIf("kms:Decrypt", `{'StringEquals':{'kms:tag/team':'${team}'}}`):                 "replace the placeholder",
+		deny("kms:CreateGrant", "*"):                                                         "Meridian lacks this action",
 		deny("kms:Frobnicate", "*"):                                                          "there is no such permission",
 		deny("kms:DescribeRegions", "*"):                                                     "every caller may use it",
 		deny("kms:Decrypt", "acs:kms:cn-b:123:key/*"):                                        "this region is cn-a",
@@ -100,6 +104,38 @@ func TestLinterNamesTheCorrection(t *testing.T) {
 		got := lint(t, statement)
 		if (len(got) == 0) != (want == "") || !strings.Contains(fmt.Sprint(got), want) {
 			t.Errorf("%s:\ngot %v\nwant %q", statement, got, want)
+		}
+	}
+}
+
+// An alias withholds no cryptographic action, so it is a fault unless its own key stands beside it.
+func TestLinterAcceptsAnAliasOnlyBesideItsKey(t *testing.T) {
+	for _, c := range []struct {
+		key, alias string
+		isFault    bool
+	}{
+		{lintKey, lintARN + "alias/pay", false},
+		{lintKey, "acs:kms:*:*:alias/pay", false},
+		{lintOtherKey, lintARN + "alias/gone", false}, // both were deleted
+		{lintKey, lintARN + "alias/hr", true},
+		{lintKey, lintARN + "alias/gone", true},
+		{lintKey, lintARN + "alias/pay*", true},
+		{lintKey, "acs:kms:cn-b:123:alias/pay", true},
+		{lintOtherKey, lintARN + "alias/pay", true},
+	} {
+		for _, form := range []string{`'Effect':'Deny','Resource'`, `'Effect':'Allow','NotResource'`} {
+			for _, actions := range []string{
+				`'kms:*'`, `'kms:Decrypt'`,
+				`['kms:Decapsulate','kms:*Alias']`, `['kms:DeriveSharedSecret','kms:*Alias']`,
+			} {
+				statement := fmt.Sprintf(`%s:['%skey/%s','%s'],'Action':%s`, form, lintARN, c.key, c.alias, actions)
+				isFault := slices.ContainsFunc(lint(t, statement), func(f policy.Finding) bool {
+					return f.Weakens && !f.IsMissingKey
+				})
+				if isFault != c.isFault {
+					t.Errorf("%s: has a fault: %t, want %t", statement, isFault, c.isFault)
+				}
+			}
 		}
 	}
 }
