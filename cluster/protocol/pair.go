@@ -24,6 +24,10 @@ const (
 	PendingRevocation = "; revocation"
 )
 
+// HeaderRepeatIn names the partner if a write must be repeated there, because the region awaits a rejoin and sends no
+// changes. It accompanies HeaderPending, or the rejection of a write after the partner's takeover.
+const HeaderRepeatIn = "X-Meridian-Repeat-In"
+
 // The values of the parameter Role of RejoinRegion.
 const (
 	RoleSurvivor  = "survivor"

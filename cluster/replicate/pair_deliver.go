@@ -37,6 +37,12 @@ func (s *Service) Deliver(ctx context.Context, items []*storepb.PairItem) (pendi
 	return s.deliverUnless(ctx, items, blocksChange)
 }
 
+// AwaitsRejoin reports whether the region is known to send its partner no changes until it has rejoined.
+func (s *Service) AwaitsRejoin(ctx context.Context) bool {
+	p, err := s.readPair(ctx)
+	return err == nil && p.IsSuspended()
+}
+
 // deliverUnless is like Deliver, but blocks decides which of the partner's problems make a change pending.
 func (s *Service) deliverUnless(
 	ctx context.Context, items []*storepb.PairItem, blocks func(*storepb.PairProblem) bool,

@@ -33,6 +33,7 @@ type Call struct {
 	TriedTrusts    []access.TriedTrust  // the details of ExchangeDenial
 	Record         *audit.PendingRecord // the audit record, which Wipe does not clear
 	Pending        string               // the value of protocol.HeaderPending, if any
+	RepeatIn       string               // the value of protocol.HeaderRepeatIn, if any
 	LacksLease     bool                 // the call has failed because no lease covered a read
 
 	DeletedKeys map[crypto.KeyID]DeletedKeyCalls // see NoteRejection

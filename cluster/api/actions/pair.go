@@ -83,4 +83,7 @@ func (c *Call) deliver(ctx context.Context) {
 	if c.revokes {
 		c.Pending += protocol.PendingRevocation
 	}
+	if c.Config().Replicas.AwaitsRejoin(ctx) { // the delivery may just have learned of a takeover
+		c.RepeatIn = partner
+	}
 }

@@ -92,6 +92,7 @@ func (c *Call) explainRejection(v *store.View, result *storepb.Result, subject W
 	case rejection == storepb.Rejection_OTHER_HOME && !pair.HasTakenOver(): // a lost region must get no write
 		e.HomeRegion = other
 	case rejection == storepb.Rejection_PAIR_SUSPENDED && isTakenOver:
+		c.RepeatIn = other
 		e.Text = fmt.Sprintf("%s has taken over from %s, which accepts only revocations until it has rejoined: "+
 			"make the change in %[1]s. See %[3]s", other, own, protocol.LostRegionPage)
 	}

@@ -46,16 +46,17 @@ func describeForChange(ctx context.Context, s *cli.Session, id string, op operat
 }
 
 // checkChangeOfPair returns an error if a change of state without a scope does not suit a paired key. It warns if the
-// change leaves out a third region.
+// change leaves out a third region. A disable always suits, and checkReplicasDisabled follows it.
 func checkChangeOfPair(ctx context.Context, s *cli.Session, k *kms.Key, op operation) error {
-	if op != opDisable {
-		if err := s.RequirePrimary(ctx, k, "key "+op.verb); err != nil {
-			return err
-		}
+	if op == opDisable {
+		return nil
+	}
+	if err := s.RequirePrimary(ctx, k, "key "+op.verb); err != nil {
+		return err
 	}
 	switch {
 	case !s.HasThirdRegion(ctx, *k):
-	case op == opDelete, op != opDisable && k.MultiRegion.IsBlocked():
+	case op == opDelete, k.MultiRegion.IsBlocked():
 		return clierr.UsageError("key %s is in the regions %s, and not only in its pair: pass --everywhere to %s it",
 			k.ID, k.MultiRegion, op.verb)
 	default:

@@ -20,6 +20,8 @@ type keyChange struct {
 	confirmAlone func(ctx context.Context, k *cli.SetKey) error
 	// apply changes a key through writer, which carries --reason and --dry-run, and records the result in k.
 	apply func(ctx context.Context, k *cli.SetKey, writer *kms.Client) (printAlone, error)
+	// verify, unless nil, checks each key once all have been changed, so that it delays no change.
+	verify func(k *cli.SetKey) error
 }
 
 // setHelp describes the sets of key rotate and key protect.
@@ -71,6 +73,9 @@ func (c keyChange) run(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags,
 		}
 		return cli.CheckAllDone(k.Regions, "remove the cause, then repeat the command")
 	})
+	if c.verify != nil {
+		set.Each(ctx, func(_ int, k *cli.SetKey) error { return c.verify(k) })
+	}
 	if first.IsAlone {
 		return first.Err()
 	}

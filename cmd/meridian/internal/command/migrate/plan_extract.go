@@ -15,6 +15,7 @@ import (
 	"meridian/cluster/migrate/embedded"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/migrate/table"
+	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/crypto"
 )
@@ -92,7 +93,7 @@ func (r plannedRows) advise(c *cobra.Command) (*extractAdvice, error) {
 	}
 	where, err := suggester.Condition(r.ctx, tried.key)
 	planOnly := []string{"extract", "where", "list-bad", "output", "quiet"}
-	flags := changedFlags(c, func(name string) bool { return !slices.Contains(planOnly, name) })
+	flags := cli.ChangedFlags(c, func(name string) bool { return !slices.Contains(planOnly, name) })
 	flags = append(flags, "--extract", tried.Extract, "--where", where, "--journal", "one-row.journal")
 	advice.TryOne = "meridian migrate run " + shellWords(flags...)
 	return advice, err

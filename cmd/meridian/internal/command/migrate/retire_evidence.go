@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/migrate/census"
 	"meridian/cluster/migrate/table"
+	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
@@ -98,7 +99,7 @@ func (f *retireFlags) repeatCommand(c *cobra.Command, keys, tags []string) strin
 	for _, file := range f.census {
 		words = append(words, "--census", file)
 	}
-	words = append(words, changedFlags(c, func(name string) bool { return slices.Contains(repeatedFlags, name) })...)
+	words = append(words, cli.ChangedFlags(c, func(name string) bool { return slices.Contains(repeatedFlags, name) })...)
 	return shellWords(words...)
 }
 
