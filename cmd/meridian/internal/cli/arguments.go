@@ -51,7 +51,8 @@ const flagBeforeAnnotation = "meridian-flag-before-%d"
 func (v checkedValue) recordPosition() {
 	at := v.command.Flags().NArg()
 	setAnnotation(v.command, fmt.Sprintf(flagBeforeAnnotation, at), v.flag.Name)
-	if v.flag.Name == "reason" {
+	// Of several reasons, as when a wrapper appends its own, the first that follows an argument counts.
+	if earlier, _ := reasonPosition(v.command); v.flag.Name == "reason" && earlier == 0 {
 		setAnnotation(v.command, reasonAtAnnotation, strconv.Itoa(at))
 	}
 }
