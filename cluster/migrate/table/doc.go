@@ -10,10 +10,10 @@
 // already. Every attempt has a deadline, and the server ends a transaction whose client has stalled. No transaction
 // waits for another connection, and a pooler is asked for only one.
 //
-// A page has 1,000 rows. If a page times out, later pages examine only a window of keys, so that a sparse condition
-// makes progress. Rows that were passed over are retried together. For a lock that cannot be passed over, as in a
-// trigger, each attempt waits 50 ms in PostgreSQL, a second in MySQL, and not at all in MariaDB. An attempt ends after
-// 30 seconds.
+// The first page has 1,000 rows, and pages of small rows grow to 16,000. If a page times out, later pages examine only
+// a window of keys, so that a sparse condition makes progress. Rows that were passed over are retried together. For a
+// lock that cannot be passed over, as in a trigger, each attempt waits 50 ms in PostgreSQL, a second in MySQL, and not
+// at all in MariaDB. An attempt ends after 30 seconds.
 //
 // A run makes PostgreSQL commit synchronously, and waits for the periodic flush of a MySQL server that does not.
 //

@@ -25,6 +25,7 @@ type extractor interface {
 	// extract returns the SQL for one text with three parts, separated by spaces: the length of a column, its length
 	// without the ciphertext, and the ciphertext as the column spells it. The text is NULL if the expression is. Both
 	// lengths are equal if the expression cuts off padding, which would not fit a new ciphertext of another length.
+	// For the column {"k":"AQEA"} and the expression that selects k, the text is: 12 8 AQEA
 	extract(outer column, expression string) string
 	// literal returns a string constant that means the same under all settings. It names a line end or tab by its code.
 	literal(text string) string

@@ -56,7 +56,7 @@ func (s *selection) list(meets, keyIndex string) string {
 	var list strings.Builder
 	list.WriteString(s.key.texts())
 	for i, c := range s.columns {
-		if i == 0 && s.expression != "" { // the text has its lengths
+		if i == 0 && s.expression != "" { // the text starts with its lengths, as in "12 8 AQEA"
 			list.WriteString(", 0, " + c)
 			continue
 		}

@@ -35,8 +35,9 @@ var (
 	encodedWord = regexp.MustCompile(`(?:[\w+/-]{60,76}(?:\n[\w+/-]+)+|[\w+/-]{60,})={0,2}`)
 	// escapedDigit matches the start of a text that continues a word with an escape of a URL, JSON or XML.
 	escapedDigit = regexp.MustCompile(`^(?i:%(?:25)?(?:2b|2f|3d)|\\+(?:/|u002b|u002f|u003d)|&#)`)
-	// assignedName matches a name at the end of a text, as a query string, YAML or JSON has it before a value. Its last
-	// character alone would split the ciphertext's padding, or occur a different number of times in each row.
+	// assignedName matches a name at the end of a text, as a query string, YAML or JSON has it before a value, such
+	// as "dek=" in "v=1&dek=". Its last character alone would split the ciphertext's padding, or occur a different number
+	// of times in each row.
 	assignedName = regexp.MustCompile(`\w+(?:=|: |": ?")$`)
 	// foreignWord matches a ciphertext of Vault, or one of AWS KMS by the start that these have in practice.
 	foreignWord = regexp.MustCompile(`vault:v\d+:[\w+/]{38,}={0,2}|\bAQ[EI][CD]AH[\w+/-]{60,}={0,2}`)

@@ -101,7 +101,6 @@ func (v *APICommand) runCompletion(
 		return nil, cobra.ShellCompDirectiveError
 	}
 	defer s.Client.Close()
-	s.Explain = false // the command line being completed may have --explain-api
 	found, err := list(ctx, s)
 	if err != nil && len(found) == 0 {
 		return nil, cobra.ShellCompDirectiveError

@@ -29,6 +29,9 @@ func (c Client) CheckOnNewKey(r CreateKeyRequest) (_ *Client, id string) {
 func (c *Client) checkPermissions(ctx context.Context, write string, p params) error {
 	maps.Copy(p, c.assumed)
 	p.set(protocol.ParamCheckedAction, write)
+	if err := c.explainCall(protocol.ActionCheckPermissions, p); err != nil {
+		return err
+	}
 	_, err := c.exchange(ctx, nil, func(out any) (client.Response, error) {
 		return c.Conn.CallVersion(ctx, protocol.MeridianVersion, protocol.ActionCheckPermissions, p, out)
 	})

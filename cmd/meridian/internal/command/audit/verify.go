@@ -76,8 +76,6 @@ directory it queries the region, which requires meridian:SearchAuditTrail.`,
 			return clierr.UsageError("--checkpoint verifies files: also pass the audit log directories")
 		case len(dirs) == 0:
 			return v.Run(view.searchRegion)(c, nil)
-		case v.Explain:
-			return clierr.UsageError("--explain-api: no request is sent when a directory is given")
 		}
 		if err := view.verifyDirs(c.Context(), dirs, checkpointFiles); err != nil {
 			return err

@@ -17,7 +17,7 @@ import (
 func replicaCheck(ctx context.Context, s *cli.Session, scope scopeFlags, dryRun bool) func(*cli.SetKey) error {
 	regionNames := sync.OnceValues(func() (kms.RegionNames, error) { return s.RegionNames(ctx) })
 	return func(k *cli.SetKey) error {
-		if s.Explain || !scope.appliesToPair(k.Key) || !k.Key.IsShared() || cli.IsDeletedEverywhere(k.Key) {
+		if !scope.appliesToPair(k.Key) || !k.Key.IsShared() || cli.IsDeletedEverywhere(k.Key) {
 			return nil
 		}
 		names, err := regionNames()

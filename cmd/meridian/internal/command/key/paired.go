@@ -36,15 +36,6 @@ func homeOf(k kms.Key) string {
 	return k.Region
 }
 
-// describeForChange describes a key in its home, for the dry run of a change that needs the home of a paired key.
-func describeForChange(ctx context.Context, s *cli.Session, id string, op operation) (kms.Key, error) {
-	k, err := describeAndCheckState(ctx, s, id, op)
-	if err == nil {
-		err = checkHome(ctx, s, &k)
-	}
-	return k, err
-}
-
 // checkChangeOfPair returns an error if a change of state without a scope does not suit a paired key. It warns if the
 // change leaves out a third region. A disable always suits, and checkReplicasDisabled follows it.
 func checkChangeOfPair(ctx context.Context, s *cli.Session, k *kms.Key, op operation) error {

@@ -7,7 +7,7 @@ import (
 	"meridian/cmd/meridian/internal/kms"
 )
 
-// The empty state is that of a key under --explain-api, which must pass every check.
+// The empty state is that of a key that the caller may not describe, which must pass every check.
 func TestStatesThatRuleOutAChange(t *testing.T) {
 	for _, c := range []struct {
 		op         operation

@@ -1,6 +1,7 @@
 package key
 
 import (
+	"cmp"
 	"context"
 
 	"meridian/cluster/protocol"
@@ -115,34 +116,21 @@ func skipIfStateForbids(k *cli.SetKey, action string, err error) error {
 	return err
 }
 
-// describeInHome is like describeIfAllowed, but turns to the home of a paired key, which a set's question must name.
-func describeInHome(ctx context.Context, k *cli.SetKey) error {
-	if err := describeIfAllowed(ctx, k); err != nil {
-		return err
-	}
-	return k.Session.TurnToHome(ctx, &k.Key)
-}
-
-// describeIfAllowed looks up a key. A key that is given by id or ARN passes if the caller may not describe it, because
-// the change itself needs no such permission. k.Key then stays empty.
-func describeIfAllowed(ctx context.Context, k *cli.SetKey) error {
-	s := k.Session
-	ref, err := s.KeyRef(ctx, k.ID)
+// findIfAllowed looks up a key of a set with describeIfAllowed.
+func findIfAllowed(ctx context.Context, k *cli.SetKey) error {
+	ref, err := k.Session.KeyRef(ctx, k.ID)
 	if err != nil {
 		return err
 	}
-	k.ID = ref
-	isRequired := kms.IsAliasRef(ref)
-	if !isRequired {
-		s = s.Probe()
-	}
-	described, err := s.Describe(ctx, ref)
-	switch {
-	case err == nil:
-		k.Key = described
-		k.ID = described.ID
-	case !isRequired && cli.IsPermissionDenied(err):
-		return nil
-	}
+	k.Key, err = describeIfAllowed(ctx, k.Session, ref)
+	k.ID = cmp.Or(k.Key.ID, ref)
 	return err
+}
+
+// findInHome is like findIfAllowed, but turns to the home of a paired key, which a set's question must name.
+func findInHome(ctx context.Context, k *cli.SetKey) error {
+	if err := findIfAllowed(ctx, k); err != nil {
+		return err
+	}
+	return k.Session.TurnToHome(ctx, &k.Key)
 }

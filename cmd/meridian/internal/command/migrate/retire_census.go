@@ -26,7 +26,7 @@ func (f *retireFlags) checkPlaces(c *cobra.Command) error {
 	if f.dir.given() {
 		dirErr = f.dir.checkDir()
 	}
-	return errors.Join(dirErr, f.table.check(c))
+	return errors.Join(dirErr, f.table.parse(c))
 }
 
 // takeCensus searches all places. refs name the keys in the statement. It prints the unknown rows, even with --quiet.
@@ -110,7 +110,7 @@ func (r *retirement) count(e *census.Evidence) {
 	r.Statement = e
 	r.At = e.Began
 	r.Rows = e.Totals.Rows
-	r.Unreadable = e.Totals.Unreadable()
+	r.Unchecked = e.Totals.Unreadable()
 	r.Unknown = e.Totals.Unknown
 	r.Omissions = e.Totals.Omissions
 	r.Needed = e.Under(r.Key)
@@ -231,12 +231,12 @@ func (r *retirement) censusSummary() string {
 		finding = "old versions are still needed by " + formatCiphertexts(r.Ciphertexts)
 	case r.Ciphertexts > 0: // only a set has a statement then
 		finding = "keys that are left unchanged still have " + formatCiphertexts(r.Ciphertexts)
-		if r.Unreadable > 0 {
+		if r.Unchecked > 0 {
 			finding += "; " + describeUnknown(totals) + " may need " + subject
 		}
 	case knownRows == 0:
 		finding = describeUnknown(totals) + " may need " + subject
-	case r.Unreadable > 0:
+	case r.Unchecked > 0:
 		finding = fmt.Sprintf("%s under other %ss; %s may need %s",
 			cliout.FormatNumber(uint64(knownRows)), unit, describeUnknown(totals), subject)
 	case totals.HasEnvelopes:

@@ -15,8 +15,8 @@ func (r *retirement) previewLines(deleteAt string) (lines []string) {
 	if r.versions != nil {
 		lines = append(lines, "  versions", fmt.Sprintf("%d; retiring all of them deletes the key", len(r.versions)))
 	}
-	// The statement of a dry run follows immediately, and has these. --explain-api takes no census.
-	if !r.DryRun && r.Statement != nil {
+	// The statement of a dry run follows immediately, and has these.
+	if !r.DryRun {
 		lines = append(lines, "  census", r.censusSummary(), "  searched", strings.Join(r.Census, ", "))
 	}
 	lines = append(lines, "  to cancel", "meridian key undelete"+r.scopeFlag())
@@ -31,18 +31,18 @@ func (r *retirement) scopeFlag() string {
 	return ""
 }
 
-// statement prints the retirement as text.
-func (r *retirement) statement(w io.Writer) {
+// write prints the outcome and the statement as text.
+func (r *retirement) write(w io.Writer) {
 	outcome := "is not needed by the ciphertexts that were checked"
 	scope := r.scopeFlag()
 	switch {
 	case r.incomplete != nil:
 		outcome = "is not yet retired in all its regions"
-	case r.Destroyed:
+	case r.IsScheduled:
 		outcome = "is retired"
 	case r.DryRun && r.deletesKey && r.pendingUntil == "":
 		outcome = "would be retired"
-	case r.Unreadable > 0:
+	case r.Unchecked > 0:
 		outcome = "was not found, but the census is incomplete"
 	}
 	lastUse := r.Use.FormatVersionUse(r.Version)
@@ -65,7 +65,7 @@ func (r *retirement) statement(w io.Writer) {
 	switch {
 	case r.incomplete != nil:
 		fmt.Fprintf(w, "\nTo cancel the deletion: meridian key undelete %s%s\n", r.Key, scope)
-	case r.Destroyed:
+	case r.IsScheduled:
 		fmt.Fprintf(w, "\nThe key is now unusable. To cancel the deletion: meridian key undelete %s%s\n", r.Key, scope)
 	case r.DryRun:
 		fmt.Fprint(w, "\nNothing was done.\n")
@@ -73,7 +73,7 @@ func (r *retirement) statement(w io.Writer) {
 		fmt.Fprintln(w, "\nThe version still decrypts: a region cannot destroy one version of a key and keep the others.")
 	}
 	switch {
-	case r.Destroyed:
+	case r.IsScheduled:
 		cliout.Fields(w, cli.DeletionFields(r.DeleteAt)...)
 	case r.deletesKey:
 	case len(r.Needed) > 0:

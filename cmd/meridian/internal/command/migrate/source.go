@@ -93,7 +93,7 @@ func (f *sourceFlags) addTo(c *cobra.Command) {
 
 // check validates the flags for files, tables and programs.
 func (f *sourceFlags) check(c *cobra.Command) error {
-	return errors.Join(f.rowFlags.check(), f.table.check(c), f.program.check(f.format))
+	return errors.Join(f.rowFlags.check(), f.table.parse(c), f.program.check(f.format))
 }
 
 // chooseSource checks that the command line names exactly one source of rows, and sets f.source. For a directory it

@@ -97,8 +97,8 @@ func (f *tableFlags) addSearchTo(c *cobra.Command) {
 // given reports whether --db is set.
 func (f *tableFlags) given() bool { return f.db != "" }
 
-// check rejects conflicting flags, and requires the table and its columns to be named.
-func (f *tableFlags) check(c *cobra.Command) error {
+// parse fills f.spec from the flags. It rejects conflicting flags, and requires the table and its columns to be named.
+func (f *tableFlags) parse(c *cobra.Command) error {
 	if err := f.checkConflicts(c); err != nil || !f.given() {
 		return err
 	}

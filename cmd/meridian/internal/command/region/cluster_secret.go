@@ -53,9 +53,6 @@ secret, it stays as it is. No region is contacted.`,
 			if err := v.Output.Check(c); err != nil {
 				return err
 			}
-			if v.Explain {
-				return clierr.UsageError("this command sends no request: omit --explain-api")
-			}
 			path := args[0]
 			if path == "-" {
 				return clierr.UsageError("name a FILE; for a file that is named -, write ./-")
