@@ -41,8 +41,12 @@ func (r Rules) skips(blob []byte) bool {
 }
 
 // Apply applies the rules to a row. It sets Skip or Target, or rejects the row if its new context would be invalid. It
-// leaves an invalid row alone, and never replaces a Target that the row already has.
+// never replaces a Target that the row already has. It leaves an invalid row alone, except that a skipped row needs no
+// valid context.
 func (r Rules) Apply(row *rowfile.Row) {
+	if row.Err != nil && row.Err.Code == rowfile.CodeContext && r.skips(row.Blob) {
+		row.Err = nil
+	}
 	if row.Err != nil {
 		return
 	}

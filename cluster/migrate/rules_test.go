@@ -64,6 +64,38 @@ func TestMappedContextIsLimited(t *testing.T) {
 	}
 }
 
+// A history row can outlive the tenant's row in which its context is looked up.
+func TestSkippedRowNeedsNoContext(t *testing.T) {
+	const uuid = "ssssss\x40s\x80sssssss"
+	blob := "\x01\x01\x00\x04cn-a" + uuid + uuid + strings.Repeat("\xfb", 72)
+	key := blobKeyID([]byte(blob))
+	skip := Rules{Skip: map[string]bool{key: true}}
+	for name, c := range map[string]struct {
+		rules      Rules
+		blob, code string
+		want       string
+	}{
+		"skipped key":         {skip, blob, rowfile.CodeContext, "skipped"},
+		"key not selected":    {Rules{Only: &Selection{}}, blob, rowfile.CodeContext, "skipped"},
+		"row that moves":      {Rules{}, blob, rowfile.CodeContext, rowfile.CodeContext},
+		"other error":         {skip, blob, rowfile.CodeSyntax, rowfile.CodeSyntax},
+		"several ciphertexts": {skip, blob + blob, rowfile.CodeContext, rowfile.CodeNoBlob},
+	} {
+		row := &rowfile.Row{Blob: []byte(c.blob)}
+		row.Reject(c.code, "invalid")
+		c.rules.Apply(row)
+		got := "moved"
+		if row.Err != nil {
+			got = row.Err.Code
+		} else if row.Skip {
+			got = "skipped"
+		}
+		if got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
+
 // If rules change the context, CSV output has the new context in a column, which is added if the input lacks it.
 func TestNewContextsOfCSV(t *testing.T) {
 	columns := rowfile.DefaultColumns
