@@ -21,7 +21,8 @@ const (
 	// permissionPolicy reveals whether a key has a custom policy.
 	permissionPolicy = "kms:GetKeyPolicy"
 
-	paramDetails = "Details"
+	paramDetails        = "Details"
+	paramOnlyHiddenTags = "OnlyHiddenTags"
 )
 
 var scanKeysAction = actions.Action{
@@ -37,6 +38,10 @@ var scanKeysAction = actions.Action{
 			Note: "Tag.N.Key and Tag.N.Value; without a value, any value matches; requires " + permissionTags + " on a key",
 		},
 		{Name: paramDetails, Type: actions.TypeBoolean, Default: "false", Note: "also return Tags and CustomPolicy"},
+		{
+			Name: paramOnlyHiddenTags, Type: actions.TypeBoolean, Default: "false",
+			Note: "list only the keys on which the caller lacks " + permissionTags,
+		},
 		{Name: "Marker", Note: "from the previous response"},
 	},
 	ResponseFields: []actions.ResponseField{
@@ -93,7 +98,8 @@ func (s *searchStep) writeScan(query store.KeyScan) error {
 	}
 	permissions := []string{permissionMetadata}
 	hasDetails := actions.IsTrue(s.Param(paramDetails))
-	if hasDetails {
+	onlyHiddenTags := actions.IsTrue(s.Param(paramOnlyHiddenTags))
+	if hasDetails || onlyHiddenTags {
 		permissions = append(permissions, permissionTags, permissionPolicy)
 	}
 	if len(query.Tags) > 0 {
@@ -108,6 +114,9 @@ func (s *searchStep) writeScan(query store.KeyScan) error {
 	next, err := s.view.ScanKeys(query, func(k *store.Key) (more bool, err error) {
 		row := searchRow{key: k}
 		row.missing, err = s.missingPermissions(k.ID, permissions...)
+		if err == nil && onlyHiddenTags && row.shows(permissionTags) {
+			return !s.isFull(), nil
+		}
 		if err == nil && showsAliases {
 			row.aliases, row.aliasCount, err = s.aliasNames(k.ID, maxScanAliases)
 		}

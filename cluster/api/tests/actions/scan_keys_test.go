@@ -170,3 +170,15 @@ func TestScanKeysDetails(t *testing.T) {
 	apitest.WantTexts(t, r, "Keys.Key[].Tags.Tag[].TagValue", "blue")
 	apitest.WantTexts(t, r, "Keys.Key[].CustomPolicy", "false")
 }
+
+// OnlyHiddenTags lists the keys whose tags the caller may not read. It reveals no match of a hidden tag.
+func TestScanKeysListsOnlyKeysWithHiddenTags(t *testing.T) {
+	h := apitest.NewHarness(t, api.Limits{})
+	namedKey(t, h, "blue")
+	hidden := namedKey(t, h, "red")
+	onlyBlue := apitest.Allow("kms:ListResourceTags", "*", apitest.When("StringEquals", "kms:tag/team", "blue"))
+	u := h.NewUser(t, apitest.Allow("kms:ListKeys", "*"), onlyBlue)
+	apitest.WantTexts(t, u.OK(t, "ScanKeys", params{"OnlyHiddenTags": "true"}), foundKeys, hidden)
+	apitest.WantTexts(t, u.OK(t, "ScanKeys", params{"OnlyHiddenTags": "true", "Tag.1.Key": "team"}), foundKeys)
+	apitest.WantTexts(t, h.OK(t, "ScanKeys", params{"OnlyHiddenTags": "true"}), foundKeys)
+}

@@ -16,6 +16,8 @@ type KeyScan struct {
 	Tags   []Tag // an empty value matches any
 	// Details also fetches each key's Tags and CustomPolicy.
 	Details bool
+	// OnlyHiddenTags omits the keys whose tags the caller may read. A node of 0.11.0 ignores it.
+	OnlyHiddenTags bool
 	// OnWithheld, if set, is told of each permission that the caller lacks, in each response that it makes incomplete.
 	OnWithheld func(permission string)
 }
@@ -24,6 +26,9 @@ func (q KeyScan) params() params {
 	p := params{}
 	if q.Details {
 		p["Details"] = "true"
+	}
+	if q.OnlyHiddenTags {
+		p["OnlyHiddenTags"] = "true"
 	}
 	if len(q.States) > 0 {
 		p["Filters"] = `[{"Key":"KeyState","Values":` + jsonParam(q.States) + `}]`
