@@ -25,8 +25,13 @@ type Form struct {
 // Escape is a way to write a character in a JSON string.
 type Escape struct{ Plain, Sequence string }
 
-// JSONEscapes lists how the JSON encoders of PHP, .NET and Gson write characters of Base64.
-var JSONEscapes = [...]Escape{{"/", `\/`}, {"+", `\u002B`}, {"=", `\u003d`}}
+// JSONEscapes lists how the JSON encoders of PHP, .NET and Gson write characters of Base64. JSON inside a JSON string
+// is escaped twice. A sequence comes before the shorter ones that it contains.
+var JSONEscapes = [...]Escape{
+	{"/", `\\\/`}, {"/", `\\/`}, {"/", `\/`},
+	{"+", `\\u002B`}, {"+", `\u002B`},
+	{"=", `\\u003d`}, {"=", `\u003d`},
+}
 
 // textEncoding is the encoding of a ciphertext's bytes. The Base64 variants come first, and comparisons rely on that
 // order.
@@ -156,9 +161,9 @@ func isHex(text []byte) bool {
 	return true
 }
 
-// lineEnds are the line separators that a value can contain. The last two are escaped, as in the tab-separated output
-// of databases.
-var lineEnds = []string{"\r\n", "\n", `\r\n`, `\n`}
+// lineEnds are the line separators that a value can contain. They are escaped in the tab-separated output of databases
+// and in JSON, and escaped twice in JSON inside a JSON string.
+var lineEnds = []string{"\r\n", "\n", `\r\n`, `\\n`, `\n`}
 
 // joinLines removes the line ends from text and records the line width and the separator in f. It returns false unless
 // all lines have the same width, except for a shorter last line.

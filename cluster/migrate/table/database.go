@@ -162,6 +162,8 @@ type layout struct {
 	rows        int64      // estimated row count; -1 if unknown
 	partitioned bool
 	versioned   bool // the database keeps the old versions of the rows
+	// maxWriteBytes, if not 0, replaces maxPartBytes for writes.
+	maxWriteBytes int64
 	// flushDelay is how long after a commit the server may still lose it in a crash.
 	flushDelay time.Duration
 	children   []string // the tables that inherit from this one, directly or not

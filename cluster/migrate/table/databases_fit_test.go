@@ -203,9 +203,9 @@ func TestPrivilegesAreCheckedUpFront(t *testing.T) {
 			table := reader.open(t, Spec{Table: "rights", Key: "id", Blob: "b"})
 			var dbErr *Error
 			if err := table.CheckWritable(t.Context()); !errors.As(err, &dbErr) || !dbErr.Denied {
-				t.Errorf("with only SELECT: got %v, want a denial", err)
+				t.Fatalf("with only SELECT: got %v, want a denial", err)
 			}
-			s.exec(t, "GRANT UPDATE (b) ON rights TO "+to)
+			s.execGrantIn(t, dbErr)
 			if err := table.CheckWritable(t.Context()); err != nil {
 				t.Errorf("with UPDATE on the column: got %v, want no error", err)
 			}
@@ -220,6 +220,40 @@ func TestPrivilegesAreCheckedUpFront(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The GRANT for a user who may not read the table is enough for a run.
+func TestPlanNamesTheGrantForReading(t *testing.T) {
+	for name, s := range servers(t) {
+		t.Run(name, func(t *testing.T) {
+			s.create(t, "unread", "id int PRIMARY KEY, b text")
+			to := "writer"
+			if name == "mysql" {
+				to = "writer@localhost"
+			}
+			writer := s.asUser(t, "writer", "GRANT INSERT ON unread TO "+to)
+			source, err := ParseSource(writer.url)
+			if err != nil {
+				t.Fatal(err)
+			}
+			spec := Spec{Table: "unread", Key: "id", Blob: "b", ForPlan: true}
+			_, err = Open(t.Context(), source, spec)
+			s.execGrantIn(t, err)
+			if err := writer.open(t, spec).CheckWritable(t.Context()); err != nil {
+				t.Errorf("after the GRANT: got %v, want no error", err)
+			}
+		})
+	}
+}
+
+// execGrantIn runs the GRANT statement with which an error ends.
+func (s *server) execGrantIn(t *testing.T, err error) {
+	t.Helper()
+	_, grant, found := strings.Cut(fmt.Sprint(err), ": GRANT ")
+	if !found {
+		t.Fatalf("got %v, want an error with a GRANT", err)
+	}
+	s.exec(t, "GRANT "+grant)
 }
 
 // If the role may write but its transactions default to read-only, the error names that setting.

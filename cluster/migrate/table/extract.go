@@ -2,6 +2,7 @@ package table
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,7 +38,8 @@ func spelledIn(document, ciphertext string, literal func(string) string) string 
 		return fmt.Sprintf(" WHEN POSITION(%[1]s IN %s) > 0 THEN %[1]s", text, document)
 	}
 	cases := found(ciphertext)
-	for _, e := range append([]blobtext.Escape{{Plain: "\n", Sequence: `\n`}}, blobtext.JSONEscapes[:]...) {
+	lineEnds := []blobtext.Escape{{Plain: "\n", Sequence: `\n`}, {Plain: "\n", Sequence: `\\n`}}
+	for _, e := range append(lineEnds, blobtext.JSONEscapes[:]...) {
 		cases += found(fmt.Sprintf("REPLACE(%s, %s, %s)", ciphertext, literal(e.Plain), literal(e.Sequence)))
 	}
 	return "CASE" + cases + " ELSE " + ciphertext + " END"
@@ -134,6 +136,9 @@ func (d *sqlDatabase) isolateRows(ctx context.Context, keys []string) ([]*record
 // maxPartBytes limits the documents that one transaction reads or rewrites on the server.
 const maxPartBytes = 8 << 20
 
+// maxMySQLWriteBytes is a lower limit for MySQL and MariaDB, which rewrite documents slowly while the rows are locked.
+const maxMySQLWriteBytes = 1 << 20
+
 // assumedDocumentBytes stands for the size of the documents until some have been read.
 const assumedDocumentBytes = 128 << 10
 
@@ -185,9 +190,16 @@ func (m *mySQL) extract(outer column, expression string) string {
 	return fmt.Sprintf("CONCAT(CHAR_LENGTH(%s), ' ', %s, ' ', LEFT(%s, %d))", outer.sql, rest, spelled, maxColumnBytes+1)
 }
 
-// trimmed returns the SQL for an expression without quotes and a final line end, in a collation that suits any column.
+// trimmed returns the SQL for an expression without quotes and a final line end.
 func (m *mySQL) trimmed(expression string) string {
-	return "TRIM(BOTH '\n' FROM TRIM(BOTH '\"' FROM CONVERT(" + expression + " USING utf8mb4) COLLATE utf8mb4_bin))"
+	return "TRIM(BOTH '\n' FROM TRIM(BOTH '\"' FROM " + m.inColumnCharset(expression) + "))"
+}
+
+// inColumnCharset returns the SQL for a text in the binary collation of the column's character set. With any other
+// character set, MariaDB would convert the whole column and back, which changes some characters.
+func (m *mySQL) inColumnCharset(text string) string {
+	charset, _, _ := strings.Cut(cmp.Or(m.outer.collation, "utf8mb4"), "_")
+	return fmt.Sprintf("CONVERT(%s USING %s) COLLATE %[2]s_bin", text, charset)
 }
 
 // splice returns the SQL for the column with a new ciphertext. The rows are locked and compared, so the expression
@@ -196,9 +208,10 @@ func (m *mySQL) splice(after string) string {
 	found := m.trimmed(m.expression)
 	before := spelledIn(m.outer.sql, found, m.literal)
 	if m.outer.kind != "json" {
-		return fmt.Sprintf("REPLACE(%s, %s, %s)", m.outer.sql, before, after)
+		return fmt.Sprintf("REPLACE(%s, %s, %s)", m.outer.sql, before, m.inColumnCharset(after))
 	}
-	path := fmt.Sprintf("JSON_UNQUOTE(JSON_SEARCH(%s, 'one', CONCAT('%%', %s, '%%'), '!'))", m.outer.sql, found)
+	pattern := `JSON_UNQUOTE(CONCAT('"%', ` + before + `, '%"'))` // a string that holds JSON keeps one level of escapes
+	path := fmt.Sprintf("JSON_UNQUOTE(JSON_SEARCH(%s, 'one', %s, '!'))", m.outer.sql, pattern)
 	return fmt.Sprintf(
 		"JSON_REPLACE(%[1]s, %[2]s, CAST(REPLACE(JSON_EXTRACT(%[1]s, %[2]s), %s, %s) AS JSON))", m.outer.sql, path, before, after,
 	)

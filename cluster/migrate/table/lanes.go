@@ -64,11 +64,11 @@ func (t *Table) partSize(mode txMode) int {
 	}
 }
 
-// divide returns parts that have at most so many rows, and at most maxPartBytes unless they have only one.
-func divide[Item any](items []Item, rows int, bytes func(Item) int64) (parts [][]Item) {
+// divide returns parts that have at most so many rows, and at most maxBytes unless they have only one.
+func divide[Item any](items []Item, rows int, maxBytes int64, bytes func(Item) int64) (parts [][]Item) {
 	for len(items) > 0 {
 		n := 1
-		for size := bytes(items[0]); n < min(rows, len(items)) && size+bytes(items[n]) <= maxPartBytes; n++ {
+		for size := bytes(items[0]); n < min(rows, len(items)) && size+bytes(items[n]) <= maxBytes; n++ {
 			size += bytes(items[n])
 		}
 		parts = append(parts, items[:n:n])

@@ -53,7 +53,6 @@ func (m *mySQL) keepAutomatic(ctx context.Context, columns map[string]column) er
 	return nil
 }
 
-// account returns the user as a GRANT statement names it.
 func (m *mySQL) account(ctx context.Context) (string, error) {
 	var user string
 	if err := m.pool.QueryRowContext(ctx, "SELECT CURRENT_USER()").Scan(&user); err != nil {

@@ -57,7 +57,7 @@ func TestPartsOfLargeDocumentsStaySmall(t *testing.T) {
 	const small, large = 1 << 10, maxPartBytes / 2
 	sizes := []int64{small, small, small, small, large, large, small, 3 * large, small}
 	var got []int
-	for _, part := range divide(sizes, 3, func(size int64) int64 { return size }) {
+	for _, part := range divide(sizes, 3, maxPartBytes, func(size int64) int64 { return size }) {
 		got = append(got, len(part))
 	}
 	if want := []int{3, 2, 2, 1, 1}; !slices.Equal(got, want) {

@@ -61,6 +61,11 @@ FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace WHERE c.oid 
 	return p.findChildren(ctx)
 }
 
+func (p *postgres) account(ctx context.Context) (user string, err error) {
+	err = p.pool.QueryRowContext(ctx, "SELECT quote_ident(current_user)").Scan(&user)
+	return user, err
+}
+
 // postgresFamily is a common table expression for the table $1 and all that inherit from it.
 const postgresFamily = `family (oid) AS (SELECT $1::oid UNION SELECT inhrelid FROM pg_inherits JOIN family ON inhparent = oid)`
 

@@ -34,6 +34,8 @@ type dialect interface {
 	// freeConnections returns about how many more connections the server would grant this user. It returns 0
 	// behind a pooler, whose size no query reveals.
 	freeConnections(ctx context.Context) (int, error)
+	// account returns the user as a GRANT statement names it.
+	account(ctx context.Context) (string, error)
 	mayHaveTriggers() bool
 	classify(err error) errorClass
 }
@@ -76,6 +78,7 @@ func newSQLDatabase(source *Source, spec Spec) (*sqlDatabase, error) {
 		return d, nil
 	}
 	d.dialect = &mySQL{selection: d.selection, pool: pool, database: source.mysql.DBName}
+	d.maxWriteBytes = maxMySQLWriteBytes
 	// A binary log of statements forbids writes and locking reads in READ COMMITTED.
 	d.isolation[modeWrite] = sql.LevelDefault
 	d.isolation[modeCheck] = sql.LevelDefault
@@ -266,7 +269,7 @@ func keysOfChanges(changes []change) []string {
 
 // checkWritable checks that the server accepts writes, and that the user may lock and update rows. It touches no row.
 func (d *sqlDatabase) checkWritable(ctx context.Context) error {
-	return d.transact(ctx, modeCheck, func(tx *sql.Tx) error {
+	err := d.transact(ctx, modeCheck, func(tx *sql.Tx) error {
 		if err := d.checkNotReadOnly(ctx, tx); err != nil {
 			return err
 		}
@@ -278,6 +281,24 @@ func (d *sqlDatabase) checkWritable(ctx context.Context) error {
 		}
 		return nil
 	})
+	return d.withGrant(ctx, err, true)
+}
+
+// withGrant adds a GRANT statement to an error that denies access to the table. It returns other errors unchanged.
+func (d *sqlDatabase) withGrant(ctx context.Context, err error, needsUpdate bool) error {
+	if err == nil || d.name == "" || d.classify(err) != classDenied || errors.Is(err, errRowSecurity) {
+		return err
+	}
+	account, accountErr := d.account(ctx)
+	if accountErr != nil {
+		return errors.Join(err, accountErr)
+	}
+	privileges := "SELECT"
+	if needsUpdate {
+		privileges += ", UPDATE (" + quoteName(d.spec.Blob, d.syntax().quote) + ")"
+	}
+	err = fmt.Errorf("%w. For access to this table: GRANT %s ON %s TO %s", err, privileges, d.name, account)
+	return errors.Join(err, d.overwrites)
 }
 
 // close closes the connections. All transactions have ended, so an error only means that a connection was dead.

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -33,7 +34,8 @@ func (t *Table) swapAll(ctx context.Context, changes []change, guarded bool) ([]
 	patiently := func(ctx context.Context, part []change) ([]swapResult, error) {
 		return t.swapPart(ctx, part, guarded, &conflicts{since: time.Now()})
 	}
-	parts := divide(changes, t.partSize(modeWrite), func(c change) int64 { return c.outer })
+	maxBytes := cmp.Or(t.layout.maxWriteBytes, maxPartBytes)
+	parts := divide(changes, t.partSize(modeWrite), maxBytes, func(c change) int64 { return c.outer })
 	return inParts(ctx, t, modeWrite, parts, quickly, patiently)
 }
 
@@ -166,7 +168,7 @@ func (t *Table) lookUp(ctx context.Context, keys []string) ([]*record, error) {
 			return t.db.find(ctx, part)
 		})
 	}
-	parts := divide(keys, t.partSize(modeFind), func(string) int64 { return t.documentBytes.Load() })
+	parts := divide(keys, t.partSize(modeFind), maxPartBytes, func(string) int64 { return t.documentBytes.Load() })
 	records, err := inParts(ctx, t, modeFind, parts, t.db.find, patiently)
 	var total int64
 	for _, r := range records {

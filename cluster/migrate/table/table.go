@@ -46,7 +46,10 @@ func Open(ctx context.Context, source *Source, spec Spec) (*Table, error) {
 		return nil, err
 	}
 	t := &Table{source: source, db: db}
-	t.layout, err = retry(ctx, db, retryPolicy{timeout: openTimeout}, db.inspect)
+	t.layout, err = retry(ctx, db, retryPolicy{timeout: openTimeout}, func(ctx context.Context) (layout, error) {
+		found, err := db.inspect(ctx)
+		return found, db.withGrant(ctx, err, spec.ForPlan)
+	})
 	if err != nil {
 		db.close()
 		return nil, wrapError(db, "opening table "+spec.Table, err)
