@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -31,8 +32,21 @@ type Count struct {
 	// UndoFiles names those of them that are the undo files of migrations.
 	UndoFiles []string `json:"undo_files,omitempty"`
 
+	header  crypto.Header    // of the first blob
 	regions map[string]int64 // the blobs of each region
 	lastRow int64            // the value of Census.Rows at the last blob
+}
+
+// Headers returns a header for each region that has made some of the blobs, with their number.
+func (n Count) Headers() iter.Seq2[crypto.Header, int64] {
+	return func(yield func(crypto.Header, int64) bool) {
+		for region, blobs := range n.regions {
+			n.header.Region = region
+			if !yield(n.header, blobs) {
+				return
+			}
+		}
+	}
 }
 
 // RegionCount is the number of blobs that one region made.
@@ -309,7 +323,7 @@ func (c *Census) countBlob(h crypto.Header) {
 	if n == nil {
 		n = &Count{
 			Column: id.column, Key: id.key.String(), Version: id.version.String(),
-			regions: map[string]int64{}, lastRow: -1,
+			header: h, regions: map[string]int64{}, lastRow: -1,
 		}
 		c.counts[id] = n
 	}

@@ -26,6 +26,9 @@ func (t *Table) row(r record, number int64) *rowfile.Row {
 		return row
 	case r.size <= 0 && t.spec.ForCensus: // it needs no key
 		row.Skip = true
+	case r.size <= 0 && t.spec.SkipsEmpty: // its context may be NULL too
+		row.Skip = true
+		return row
 	case r.size <= 0 && hasExtract:
 		row.Reject(rowfile.CodeNoBlob, "--extract finds nothing in this row; exclude such rows with --where")
 	case r.rest == r.outer && hasExtract:

@@ -34,6 +34,9 @@ type Spec struct {
 	ForCensus bool
 	// ForPlan accepts a JSON column without Extract, so that a plan can suggest one. All its rows are invalid.
 	ForPlan bool
+	// SkipsEmpty skips the rows that have no ciphertext, instead of failing them. A census must follow, because that hides
+	// a wrong Blob or Extract.
+	SkipsEmpty bool
 	// Page is the most rows that are read at a time. The default is 16,000.
 	Page int
 }

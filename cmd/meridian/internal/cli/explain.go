@@ -24,6 +24,7 @@ var unexplainable = []struct {
 	{"audit tail", []string{"out-dir"}, "--out-dir writes files"},
 	{"bench", nil, "the benchmark sends its own requests"},
 	{"cluster secret generate", nil, "the command writes a file, and sends no request"},
+	{"key census", []string{"out"}, "--out writes a file"},
 	{"key export-public", []string{"out"}, "--out writes a file"},
 	{"key policy get", []string{"out"}, "--out writes a file"},
 	{"public-key", []string{"out"}, "--out writes a file"},

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 	"time"
 
@@ -19,6 +20,8 @@ import (
 type databaseView struct {
 	table.Coverage
 	Found []foundColumn `json:"found"`
+
+	draft string // the file that --out has written
 }
 
 // foundColumn is a column with ciphertexts.
@@ -58,6 +61,11 @@ func (f *tableFlags) searchDatabase(
 		return tableError(err)
 	}
 	defer search.Close()
+	if f.onSearch != nil {
+		if err := f.onSearch(search); err != nil {
+			return err
+		}
+	}
 	view.Database = &databaseView{}
 	if needsAll && len(search.Hidden) > 0 {
 		search.Tables = nil
@@ -110,6 +118,9 @@ func (f *tableFlags) newVisitor(ctx context.Context, view *censusView) (visit ta
 		}
 		n, err := view.AddValue(ctx, names[column], value, rowName)
 		blobs[column] += n
+		if n > 0 && err == nil && f.onBlobs != nil {
+			err = f.onBlobs(t, t.Columns[column], value)
+		}
 		return err
 	}, finish
 }
@@ -163,16 +174,27 @@ func formatSize(bytes int64) string {
 	return formatNumber(max(bytes>>20, 1)) + " MiB"
 }
 
-// write prints what a census of the database has read, and the commands for the columns with ciphertexts.
-func (v *databaseView) write(w io.Writer) {
+// write prints the columns with ciphertexts, what the census has read, and the next step.
+func (v *databaseView) write(p *cliout.Printer, w io.Writer, counts []census.Count) {
+	keys := map[string]map[string]bool{}
+	for _, n := range counts {
+		if keys[n.Column] == nil {
+			keys[n.Column] = map[string]bool{}
+		}
+		keys[n.Column][n.Key] = true
+	}
+	var cells [][]string
+	for _, c := range v.Found {
+		cells = append(cells, []string{cliout.Printable(c.Column), formatNumber(c.Blobs), strconv.Itoa(len(keys[c.Column]))})
+	}
+	p.Table(w, []string{"COLUMN", "CIPHERTEXTS", "KEYS"}, cells)
 	fmt.Fprintf(w, "Searched %s.\n", describeTables(v.Tables))
 	if len(v.Excluded) > 0 {
 		fmt.Fprintln(w, "Excluded:", cliout.Printable(strings.Join(v.Excluded, ", ")))
 	}
-	if len(v.Found) > 0 {
-		fmt.Fprintln(w, "To plan a move, add --from, --to and the flags for the encryption context:")
-	}
-	for _, c := range v.Found {
-		fmt.Fprintln(w, " ", cliout.Printable(c.Plan))
+	if v.draft != "" {
+		fmt.Fprintf(w, "Wrote %s. Complete it, and check it with meridian migrate plan --places.\n", cliout.Printable(v.draft))
+	} else if len(v.Found) > 0 {
+		fmt.Fprintln(w, "To draft the file with which a run moves these columns, add --out FILE.")
 	}
 }

@@ -69,7 +69,9 @@ func (k *keyComparison) attach(ctx context.Context, p *cliout.Printer, sides *re
 	}
 	if method, ok := w.plannableMethod.(*remote.ReEncrypt); ok {
 		k.regions = w.check
-		k.results = map[remote.KeyMove]func() error{}
+		if k.results == nil { // the parts of a loop share them
+			k.results = map[remote.KeyMove]func() error{}
+		}
 		method.CompareKeys = k.compareOnce
 	}
 	return nil

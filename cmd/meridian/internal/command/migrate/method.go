@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -68,6 +69,14 @@ type methodFlags struct {
 	tags           []string
 	rate           int
 	padding        string
+
+	surveyed surveyedKeys
+}
+
+// surveyedKeys is what the census of --places has learned about the keys, for the runs that follow it.
+type surveyedKeys struct {
+	tagged    *migrate.Selection // nil without --tag
+	elsewhere map[string]bool    // the keys of third regions, whose rows are skipped and do not fail
 }
 
 func (f *methodFlags) addTo(c *cobra.Command) {
@@ -274,6 +283,11 @@ func (f *methodFlags) connectRegions(
 	w.rules.Skip, err = from.KeyIDs(ctx, f.skip)
 	if err != nil {
 		return clierr.Wrap(f.regions.callError(err), "--skip-key: ")
+	}
+	if len(f.surveyed.elsewhere) > 0 {
+		named := w.rules.Skip
+		w.rules.Skip = maps.Clone(f.surveyed.elsewhere)
+		maps.Copy(w.rules.Skip, named)
 	}
 	return nil
 }

@@ -1,7 +1,10 @@
 package migrate
 
 import (
+	"cmp"
 	"fmt"
+	"strconv"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -13,6 +16,7 @@ import (
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/places"
 )
 
 // metricsFlag names the Prometheus textfile for a run's metrics.
@@ -21,10 +25,46 @@ type metricsFlag struct{ path string }
 func (f *metricsFlag) addTo(c *cobra.Command) {
 	c.Flags().StringVar(
 		&f.path, "metrics-textfile", "",
-		"`FILE` (NAME.prom) to write the run's metrics to at each checkpoint, for the textfile collector of the "+
-			"Prometheus node exporter",
+		"`FILE` (NAME.prom) to write the run's metrics to at each checkpoint, or at each census of --places, for the "+
+			"textfile collector of the Prometheus node exporter",
 	)
 }
+
+// check fails if the flag names a file that cannot or must not be replaced.
+func (f metricsFlag) check() error {
+	if f.path == "" {
+		return nil
+	}
+	return cmp.Or(checkMetricsFile(f.path), checkWritable([]namedFile{{"--metrics-textfile", f.path}}))
+}
+
+// writeSurvey writes the metrics of a census of --places, if the flag is set.
+func (f metricsFlag) writeSurvey(survey *places.Survey) error {
+	if f.path == "" {
+		return nil
+	}
+	registry := prometheus.NewRegistry()
+	registered := promauto.With(registry)
+	left := registered.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "meridian_migrate_ciphertexts_left",
+		Help: "Ciphertexts that the last census has found to move, by column, and by whether the file leaves that column.",
+	}, []string{"column", "on_purpose"})
+	for _, c := range survey.Columns {
+		onPurpose := strconv.FormatBool(c.LeaveBecause != "")
+		left.WithLabelValues(strings.ToValidUTF8(c.Name, "?"), onPurpose).Set(float64(c.NeedSource))
+	}
+	registered.NewGauge(prometheus.GaugeOpts{
+		Name: "meridian_migrate_last_census_timestamp_seconds", Help: "Time of the last census of a run with --places.",
+	}).SetToCurrentTime()
+	done := registered.NewGauge(prometheus.GaugeOpts{Name: "meridian_migrate_done", Help: doneHelp})
+	if survey.Verdict() == nil {
+		done.Set(1)
+	}
+	return writeMetrics(f.path, registry)
+}
+
+// doneHelp is the same for all runs, because the node exporter rejects files that differ in the help of a metric.
+const doneHelp = "1 once the whole input has been processed."
 
 // metricsFile writes the metrics of a run. A nil metricsFile writes nothing.
 type metricsFile struct {
@@ -66,7 +106,7 @@ func (f *metricsFlag) start(p *cliout.Printer, cfg *migrate.Config) (*metricsFil
 	)
 	m.input = gauge("input_bytes", "Bytes of input processed up to the last checkpoint.")
 	m.output = gauge("output_bytes", "Bytes of output on disk.")
-	m.done = gauge("done", "1 once the whole input has been processed.")
+	m.done = gauge("done", doneHelp)
 	m.lastCheckpoint = gauge(
 		"last_checkpoint_timestamp_seconds",
 		"Time of the last checkpoint; 0 until the first checkpoint since this start.",
@@ -118,9 +158,13 @@ func (m *metricsFile) write() error {
 		m.waits.WithLabelValues(t.Region, "throttled").Set(float64(t.Throttled))
 		m.waits.WithLabelValues(t.Region, "unreached").Set(float64(t.Unreached))
 	}
-	path, err := outfile.StoredPath(m.path)
+	return writeMetrics(m.path, m.registry)
+}
+
+func writeMetrics(name string, registry *prometheus.Registry) error {
+	path, err := outfile.StoredPath(name)
 	if err != nil {
 		return err
 	}
-	return prometheus.WriteToTextfile(path, m.registry)
+	return prometheus.WriteToTextfile(path, registry)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -58,7 +59,9 @@ type regionFlags struct {
 	secrets      []crypto.Secret   // of both access keys, or the path of a token, to withhold them from a program
 	source       *target.Target    // set once that region is open
 	destination  *target.Target    // likewise
-	startTimeout time.Duration     // overrides remote.DefaultStartTimeout if positive
+	fromFile     []*target.Target  // what regionsFile has said of the regions fromFileIDs
+	fromFileIDs  []string
+	startTimeout time.Duration // overrides remote.DefaultStartTimeout if positive
 }
 
 func (f *regionFlags) addTo(c *cobra.Command) {
@@ -136,10 +139,18 @@ func (f *regionFlags) identify(ctx context.Context, regions ...*remote.Region) e
 	return nil
 }
 
-// targets finds the endpoints and credentials of regions.
+// targets finds the endpoints and credentials of regions. The parts of a loop read --regions once, as a pipe requires.
 func (f *regionFlags) targets(ctx context.Context, c *cobra.Command, ids ...string) ([]*target.Target, error) {
+	if slices.Equal(ids, f.fromFileIDs) {
+		return f.fromFile, nil
+	}
 	flags := target.ClientFlags{RegionsFile: f.regionsFile, Signature: f.signature, Timeout: f.timeout}
-	return cli.NewResolver(&flags, c.InOrStdin()).Targets(ctx, ids...)
+	targets, err := cli.NewResolver(&flags, c.InOrStdin()).Targets(ctx, ids...)
+	if err == nil && f.regionsFile != "" {
+		f.fromFile = targets
+		f.fromFileIDs = ids
+	}
+	return targets, err
 }
 
 // newRegion returns the client for one region and remembers its credentials.

@@ -30,7 +30,8 @@ type planView struct {
 	rowdir.Omissions
 	Extract *extractAdvice `json:"extract,omitempty"`
 
-	from string // the source
+	from   string // the source
+	isPart bool   // of a plan with --places, which prints only the totals and the problems
 }
 
 // planFlags are the flags of `meridian migrate plan`.
@@ -40,10 +41,13 @@ type planFlags struct {
 	output  cliout.PrinterFlags
 	keys    keyComparison
 	listBad bool
+
+	part         *part[planView] // nil unless this is one of the plans of --places
+	trialJournal string          // for the command that moves one row
 }
 
 func newPlanCommand(users UserCheck) *cobra.Command {
-	f := &planFlags{sourceFlags: newSourceFlags()}
+	f := &planFlags{sourceFlags: newSourceFlags(), trialJournal: "one-row.journal"}
 	c := &cobra.Command{
 		Use:   "plan INPUT --from ID --to ID [--transport-key KEY]",
 		Short: "Preview a run and check the permissions that it needs",
@@ -56,11 +60,16 @@ With --db it also checks that the table is writable, and that the new
 ciphertexts fit the column. If they are inside JSON or a longer string, it prints
 the --extract that selects them. For that, it reads a sample of whole values.
 
-Exits with code 7 if any row would fail.` + tagHelp + comparisonHelp + externalHelp,
+Exits with code 7 if any row would fail.` + placesHelp + tagHelp + comparisonHelp + externalHelp,
 		Example: `  meridian migrate plan keys.jsonl --from cn-local-1 --to cn-local-2
   meridian migrate plan --dir keys --glob '*.dek' --from cn-local-1 --to cn-local-2 --list-bad`,
 		Args: f.chooseSource,
-		RunE: f.run,
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if f.table.places == "" {
+			return f.run(c, args)
+		}
+		return runLoop(c, &f.output, func(l *loop[planView]) error { return f.planPlaces(c, l) })
 	}
 	f.method.addTo(c)
 	f.keys.addTo(c, users)
@@ -136,7 +145,9 @@ func (f *planFlags) run(c *cobra.Command, _ []string) error {
 		p.WarnAlways("The encryption contexts were not checked. With this method, that needs --allow-plaintext.")
 	}
 	transfer.checkPlannedRegions(ctx, plan)
-	transfer.warnOfUnusedRules(p)
+	if f.part == nil { // the rows of a rule may be in another place
+		transfer.warnOfUnusedRules(p)
+	}
 	if f.method.rate > 0 {
 		plan.LimitRate(f.method.rate)
 	}
@@ -148,14 +159,17 @@ func (f *planFlags) run(c *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
-	v.Extract, err = planned.advise(c)
+	v.Extract, err = planned.advise(f.trialCommand(c))
 	if err != nil {
 		return f.method.regions.callError(tableError(err))
 	}
-	if err := p.Value(v, func(w io.Writer) { v.table(w) }); err != nil {
+	v.isPart = f.part != nil
+	if err := f.part.show(p, v); err != nil {
 		return err
 	}
-	f.method.regions.report(p)
+	if !v.isPart {
+		f.method.regions.report(p)
+	}
 	return v.failure()
 }
 
@@ -186,6 +200,10 @@ func (v planView) table(w io.Writer) {
 	}
 	fmt.Fprintf(w, "rows %s: to move %s, kept %s, %swould fail %s%s; %s method\n", cliout.FormatNumber(uint64(v.Rows)),
 		cliout.FormatNumber(uint64(v.Rows-v.Kept-v.Skipped-v.Failing-v.Others)), cliout.FormatNumber(uint64(v.Kept)), skipped, cliout.FormatNumber(uint64(v.Failing)), notTried, v.Method)
+	if v.isPart {
+		v.writeProblems(w)
+		return
+	}
 	p := &cliout.Printer{Out: w}
 	var cells [][]string
 	for _, g := range v.Groups {
@@ -222,6 +240,16 @@ func (v planView) table(w io.Writer) {
 		v.Extract.write(w)
 	}
 	fmt.Fprintln(w, "Nothing was written.")
+}
+
+// writeProblems prints the keys and rows that would fail.
+func (v planView) writeProblems(w io.Writer) {
+	for _, g := range v.Groups {
+		if g.Problem != "" {
+			fmt.Fprintf(w, "key %s: %s\n", cmp.Or(summarizeNames(g.Names), g.Source), cliout.Printable(g.Problem))
+		}
+	}
+	writeFailures(w, v.Failures, v.Omitted, jsonHint(v.Failures, v.Omitted))
 }
 
 // summarizeNames lists the first aliases of a key and counts the rest.

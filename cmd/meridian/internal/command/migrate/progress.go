@@ -13,10 +13,16 @@ import (
 // progressInterval is the time between progress lines when there is no terminal.
 const progressInterval = 10 * time.Second
 
-// startProgressBar sets cfg.Progress to show the progress of a run. See startProgress.
-func startProgressBar(p *cliout.Printer, input *rowInput, cfg *migrate.Config) (bar *cliout.RowBar) {
+// startProgressBar sets cfg.Progress to show the progress of a run, followed by ofAll unless that is nil.
+func startProgressBar(
+	p *cliout.Printer, input *rowInput, cfg *migrate.Config, ofAll func(moved int64) string,
+) (bar *cliout.RowBar) {
 	cfg.Progress, bar = startProgress(p, input, func(c journal.Checkpoint, rate *rateTracker) string {
-		return progressLine(input, c, cfg.Regions, rate)
+		line := progressLine(input, c, cfg.Regions, rate)
+		if ofAll != nil {
+			line += "; " + ofAll(c.Counts.Moved)
+		}
+		return line
 	})
 	return bar
 }

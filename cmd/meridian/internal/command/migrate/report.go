@@ -2,7 +2,9 @@ package migrate
 
 import (
 	"bytes"
+	"context"
 	"errors"
+	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -36,7 +38,7 @@ func newReportCommand() *cobra.Command {
 
 --record stores the SHA-256 of the report's exact bytes in the audit log of the
 destination region, where "meridian audit verify REPORT" finds it. This requires
-the kms:RecordReport permission. Without --record, no region is called.`,
+the kms:RecordReport permission. Without --record, no region is called.` + journalsHelp,
 		Example: `  meridian migrate report keys2.jsonl.journal --out report.md --record
   meridian migrate report keys2.jsonl.journal --output json`,
 	}
@@ -59,28 +61,8 @@ the kms:RecordReport permission. Without --record, no region is called.`,
 		}
 		ctx, stop := process.Interruptible(c.Context())
 		defer stop()
-		header, history, status, err := observeJournal(source.path, nil)
-		if err != nil {
-			return err
-		}
-		files := []namedFile{
-			{"JOURNAL", source.path}, {"its undo file", undo.Path(source.path)}, {"the input", header.Input},
-			{"the output", header.Output}, {"--out", out},
-		}
-		if err := checkDistinct(files); err != nil {
-			return err
-		}
-		runReport, err := report.New(ctx, source.path, header, history, failures)
-		switch {
-		case err != nil && ctx.Err() != nil:
-			return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted"))
-		case err != nil:
-			return err
-		}
-		runReport.Tool = process.Version()
-		runReport.RunStatus = status
 		p := output.Printer(c)
-		text, err := reportText(*p, runReport)
+		text, header, err := renderReport(ctx, *p, source.path, out, failures)
 		if err == nil {
 			err = writeReport(p.Out, out, text)
 		}
@@ -100,12 +82,69 @@ the kms:RecordReport permission. Without --record, no region is called.`,
 	return c
 }
 
-// reportText renders a report in the printer's output format.
-func reportText(p cliout.Printer, runReport report.Report) ([]byte, error) {
+// reportView is the output of `meridian migrate report`.
+type reportView struct{ report.Report }
+
+func (v reportView) table(w io.Writer) { _ = v.Markdown(w) } // w is in memory, so it cannot fail
+
+// renderReport returns one document for a journal, or for all journals of a directory, in the printer's output format.
+// It also returns the header of the newest journal.
+func renderReport(
+	ctx context.Context, p cliout.Printer, path, out string, failures int,
+) (_ []byte, header journal.Header, err error) {
 	var text bytes.Buffer
 	p.Out = &text
-	err := p.Value(runReport, func(w io.Writer) { _ = runReport.Markdown(w) }) // writing to memory cannot fail
-	return text.Bytes(), err
+	if !isDir(path) {
+		v, header, err := readReport(ctx, path, out, failures)
+		if err == nil {
+			err = p.Value(v, v.table)
+		}
+		return text.Bytes(), header, err
+	}
+	paths, err := journalsIn(path)
+	if err != nil {
+		return nil, header, err
+	}
+	var all loop[reportView]
+	for _, path := range paths {
+		var v reportView
+		v, header, err = readReport(ctx, path, out, failures)
+		if err != nil {
+			return nil, header, err
+		}
+		part := partOf[reportView](path, header)
+		part.Result = &v
+		all.Parts = append(all.Parts, part)
+	}
+	err = p.Value(all, func(w io.Writer) {
+		for _, part := range all.Parts {
+			part.Result.table(w)
+			fmt.Fprintln(w)
+		}
+	})
+	return text.Bytes(), header, err
+}
+
+// readReport builds the report of one run, and checks that out is none of its files.
+func readReport(ctx context.Context, path, out string, failures int) (v reportView, _ journal.Header, _ error) {
+	header, history, status, err := observeJournal(path, nil)
+	if err != nil {
+		return v, header, err
+	}
+	files := []namedFile{
+		{"JOURNAL", path}, {"its undo file", undo.Path(path)}, {"the input", header.Input},
+		{"the output", header.Output}, {"--out", out},
+	}
+	if err := checkDistinct(files); err != nil {
+		return v, header, err
+	}
+	v.Report, err = report.New(ctx, path, header, history, failures)
+	if err != nil && ctx.Err() != nil {
+		err = clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted"))
+	}
+	v.Tool = process.Version()
+	v.RunStatus = status
+	return v, header, err
 }
 
 // writeReport writes a report to path, or to stdout if path is empty or "-".

@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"meridian/cluster/migrate/remote"
 	"meridian/cluster/migrate/report"
 )
 
@@ -14,8 +13,14 @@ func Results() map[string]any {
 		"key retire --version old":              retiredSet{},
 		"migrate plan":                          planView{},
 		"migrate run, migrate status":           runView{},
-		"migrate verify":                        remote.Verification{},
+		"migrate verify":                        verifyView{},
 		"migrate report":                        report.Report{},
 		"migrate rollback":                      rollbackView{},
+
+		"migrate plan --places":                               loop[planView]{},
+		"migrate run --places, migrate status of a directory": loop[runView]{},
+		"migrate verify of a directory":                       loop[verifyView]{},
+		"migrate report of a directory":                       loop[reportView]{},
+		"migrate rollback of a directory":                     loop[rollbackView]{},
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 
 	"meridian/cluster/migrate"
@@ -75,7 +74,7 @@ func (f *runFlags) report(p *cliout.Printer, method string, last journal.Checkpo
 		v.MovedAgain = &f.checked.MovedAgain
 		v.NeedSource = &f.checked.NeedSource
 	}
-	if err := p.Value(v, func(w io.Writer) { v.table(w) }); err != nil {
+	if err := f.part.show(p, v); err != nil || f.part != nil { // the next census judges a part
 		return err
 	}
 	f.method.regions.report(p)

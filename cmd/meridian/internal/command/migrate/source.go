@@ -87,6 +87,7 @@ func (f *sourceFlags) addTo(c *cobra.Command) {
 	f.rowFlags.addTo(c)
 	f.table.addTo(c)
 	f.table.addContextTo(c)
+	f.table.addPlacesTo(c)
 	f.rowFlags.addExternalTo(c)
 	f.table.addExternalTo(c)
 }
@@ -104,6 +105,8 @@ func (f *sourceFlags) chooseSource(c *cobra.Command, args []string) error {
 		f.table.constants = f.dir.context
 		f.source = &tableSource{flags: &f.table}
 		return f.table.args(c, args)
+	case f.table.places != "":
+		return clierr.UsageError("--places requires --db")
 	case f.dir.given() && f.program.given():
 		return clierr.UsageError("pass either --dir or --exec, not both")
 	case f.dir.given() && len(args) > 0:

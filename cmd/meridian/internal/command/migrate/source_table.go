@@ -40,7 +40,7 @@ func (s *tableSource) read(ctx context.Context, p *cliout.Printer, _ *regionFlag
 // beginRun opens the table. If the run is resumed, it must be the same table as before.
 func (s *tableSource) beginRun(ctx context.Context, p *cliout.Printer, f *runFlags) (func(), error) {
 	header, history, err := journal.Read(f.journal)
-	if err == nil && !f.restart && header.Options["table"] == s.flags.spec.Table {
+	if err == nil && !f.restart && header.Options[optionTable] == s.flags.spec.Table {
 		want := table.EvidenceIfLogged
 		if len(history.Checkpoints) > 0 { // the run might otherwise skip the first rows of another table
 			want = table.EvidenceAlways

@@ -1,8 +1,6 @@
 package migrate
 
 import (
-	"io"
-
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/migrate/undo"
@@ -38,9 +36,13 @@ func newStatusCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status JOURNAL",
 		Short: "Show the progress of a running or finished run",
+		Long:  "Shows the progress of a run from its journal." + journalsHelp,
 		Example: `  meridian migrate status keys2.jsonl.journal
   meridian migrate status keys2.jsonl.journal --list-failed --output jsonl`,
 		RunE: func(c *cobra.Command, _ []string) error {
+			if isDir(source.path) {
+				return runLoop(c, &output, func(l *loop[runView]) error { return statusOfAll(l, source.path) })
+			}
 			if err := output.Check(c); err != nil {
 				return err
 			}
@@ -49,7 +51,7 @@ func newStatusCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return writeStatus(p, source.path, failures)
+			return writeStatus(p, nil, source.path, failures)
 		},
 	}
 	output.AddTo(c)
@@ -63,7 +65,7 @@ func newStatusCommand() *cobra.Command {
 }
 
 // writeStatus prints the status of a run. If failures is not nil, it first streams every failed row.
-func writeStatus(p *cliout.Printer, journalPath string, failures *failureStream) error {
+func writeStatus(p *cliout.Printer, part *part[runView], journalPath string, failures *failureStream) error {
 	header, history, status, err := observeJournal(journalPath, failures.callback())
 	if err := failures.flush(); err != nil {
 		return err
@@ -81,5 +83,7 @@ func writeStatus(p *cliout.Printer, journalPath string, failures *failureStream)
 	if err != nil {
 		return err
 	}
-	return p.Value(v, func(w io.Writer) { v.table(w) })
+	isRunning := status.InProgress != nil && *status.InProgress
+	v.isAbandoned = part != nil && !v.Done && !v.Begun && !isRunning
+	return part.show(p, v)
 }

@@ -32,6 +32,13 @@ type tableFlags struct {
 	spec      table.Spec
 	searches  bool     // the command can search the whole database
 	exclude   []string // --exclude
+	places    string   // --places
+	url       string   // what db refers to, once parseSource has read it
+
+	// onSearch, if not nil, sees a search of the whole database before it reads a row.
+	onSearch func(*table.Search) error
+	// onBlobs, if not nil, sees each value of that search that has ciphertexts.
+	onBlobs func(t *table.SearchedTable, column string, value []byte) error
 }
 
 const dbUsage = "database `URL`: env://NAME or file://PATH to read it from, or the URL itself if it has no password"
@@ -149,7 +156,7 @@ func (f *tableFlags) completeSpec() (err error) {
 // checkConflicts rejects table flags without --db, and flags for other sources with --db.
 func (f *tableFlags) checkConflicts(c *cobra.Command) error {
 	if !f.given() {
-		for _, n := range append(f.recorded(), recordedFlag{flag: "exclude"}) {
+		for _, n := range append(f.recorded(), recordedFlag{flag: "exclude"}, recordedFlag{flag: "places"}) {
 			if c.Flags().Changed(n.flag) {
 				return clierr.UsageError("--%s requires --db", n.flag)
 			}
@@ -161,7 +168,9 @@ func (f *tableFlags) checkConflicts(c *cobra.Command) error {
 		"col-context-to", "col-source-key", "col-associated-data",
 	}
 	for _, name := range otherFlags {
-		if c.Flags().Changed(name) && !c.Flags().Changed("census") { // key retire reads files beside a database
+		// key retire reads files beside a database, and key census writes a draft.
+		isOwn := c.Flags().Changed("census") || f.searches && name == "out"
+		if c.Flags().Changed(name) && !isOwn {
 			return clierr.UsageError("--%s cannot be combined with --db: the rows are in the table", name)
 		}
 	}
@@ -187,11 +196,14 @@ func (f *tableFlags) args(c *cobra.Command, args []string) error {
 }
 
 func (f *tableFlags) parseSource() (*table.Source, error) {
-	text, err := databaseURL(f.db)
-	if err != nil {
-		return nil, err
+	if f.url == "" { // a pipe can be read only once
+		url, err := databaseURL(f.db)
+		if err != nil {
+			return nil, err
+		}
+		f.url = url
 	}
-	source, err := table.ParseSource(text)
+	source, err := table.ParseSource(f.url)
 	if err != nil {
 		return nil, clierr.UsageError("--db: %w", err)
 	}
@@ -364,12 +376,15 @@ func (r plannedRows) Next() (*rowfile.Row, error) {
 	if row.Err != nil || row.Skip {
 		return row, nil
 	}
-	if tooLong := r.table.CheckRoom(row, r.transfer.to.NewBlobBytes(row)); tooLong != nil {
-		var toMove int64
-		toMove, err = r.transfer.CountNeedSource(r.ctx, []*rowfile.Row{row})
-		if toMove > 0 {
-			row.Err = tooLong
-		}
+	tooLong := r.table.CheckRoom(row, r.transfer.to.NewBlobBytes(row))
+	if tooLong == nil && !r.sample.lacksTrial() {
+		return row, nil
+	}
+	toMove, err := r.transfer.CountNeedSource(r.ctx, []*rowfile.Row{row})
+	if toMove > 0 && tooLong != nil {
+		row.Err = tooLong
+	} else if toMove > 0 {
+		r.sample.trial = row.ID
 	}
 	return row, err
 }

@@ -12,6 +12,14 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
+// Names of the options of a journal's header that say where its ciphertexts are.
+const (
+	optionTable   = "table"
+	optionColumn  = "ciphertext column"
+	optionExtract = "extract"
+	optionWhere   = "where"
+)
+
 // recordedFlag links a table flag to the option of the journal's header that records it.
 type recordedFlag struct {
 	flag, option string
@@ -30,17 +38,17 @@ func (f *tableFlags) recorded() []recordedFlag {
 	}
 	slices.Sort(f.entries) // their order is irrelevant
 	return []recordedFlag{
-		text("table", "table", &f.spec.Table),
+		text("table", optionTable, &f.spec.Table),
 		list("key", "key column", &f.key, ","),
-		text("column", "ciphertext column", &f.spec.Blob),
-		text("extract", "extract", &f.spec.Extract),
+		text("column", optionColumn, &f.spec.Blob),
+		text("extract", optionExtract, &f.spec.Extract),
 		text("context-column", "context column", &f.spec.Context),
 		list("context-from", "context from columns", &f.entries, "\n"),
 		text("to-column", "to column", &f.spec.To),
 		text("source-key-column", "source key column", &f.spec.SourceKey),
 		text("vault-context", "Vault's context", &f.vault.context),
 		text("vault-associated-data", "Vault's associated data", &f.vault.associatedData),
-		text("where", "where", &f.spec.Where),
+		text("where", optionWhere, &f.spec.Where),
 	}
 }
 

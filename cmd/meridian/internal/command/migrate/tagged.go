@@ -24,6 +24,11 @@ needs kms:ListKeys, and kms:ListResourceTags on all keys of the source.`
 // further keys may have the tags. The journal records the tags and not the keys, so that a run can be resumed after keys
 // have come and gone.
 func (f *methodFlags) selectTagged(ctx context.Context, p *cliout.Printer, from *remote.Region, w *transfer) error {
+	w.options["tags"] = strings.Join(slices.Compact(slices.Sorted(slices.Values(f.tags))), "; ")
+	if f.surveyed.tagged != nil {
+		w.rules.Only = f.surveyed.tagged
+		return nil
+	}
 	starting, cancel := f.regions.startContext(ctx)
 	defer cancel()
 	if err := f.regions.identify(starting, from); err != nil {
@@ -52,7 +57,6 @@ func (f *methodFlags) selectTagged(ctx context.Context, p *cliout.Printer, from 
 		id, _ := crypto.ParseKeyID(k.ID) // the region has returned it
 		w.rules.Only.Keys[id] = k.Key.State != "PendingDeletion"
 	}
-	w.options["tags"] = strings.Join(slices.Compact(slices.Sorted(slices.Values(f.tags))), "; ")
 	return set.Err()
 }
 

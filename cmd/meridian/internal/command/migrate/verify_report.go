@@ -12,6 +12,17 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
+// verifyView is the output of `meridian migrate verify`.
+type verifyView remote.Verification
+
+func (v verifyView) table(w io.Writer) {
+	fmt.Fprintf(
+		w, "rows %s: moved %s, compared %s, equal %s\n", formatNumber(v.Rows), formatNumber(v.Moved),
+		formatNumber(v.Checked), formatNumber(v.Equal),
+	)
+	writeFailures(w, v.Failures, v.Omitted, jsonHint(v.Failures, v.Omitted))
+}
+
 // report prints the result of a verification. It fails if a row has failed, if the run is not done, if fewer moved rows
 // were found than the journal records, or if no moved row was compared or rolled back.
 func (f *verifyFlags) report(p *cliout.Printer, v *remote.Verification, pairs migrate.Pairs) error {
@@ -28,27 +39,22 @@ func (f *verifyFlags) report(p *cliout.Printer, v *remote.Verification, pairs mi
 		v.Skipped.RolledBack = inPlace.RolledBack
 		v.Skipped.NotMoved = max(run.Counts.InShard()-found, 0)
 	}
-	err := p.Value(*v, func(w io.Writer) {
-		fmt.Fprintf(
-			w, "rows %s: moved %s, compared %s, equal %s\n", formatNumber(v.Rows), formatNumber(v.Moved),
-			formatNumber(v.Checked), formatNumber(v.Equal),
-		)
-		writeFailures(w, v.Failures, v.Omitted, jsonHint(v.Failures, v.Omitted))
-	})
+	err := f.part.show(p, verifyView(*v))
+	isAlone := f.part == nil // otherwise a later run may have finished this one, or moved its rows again
 	warnOfSkipped(p, v.Skipped, run.Counts.Failed)
 	switch {
 	case err != nil:
 		return err
 	case v.Equal != v.Checked:
 		err = fmt.Errorf("%d of %d data keys could not be verified as unchanged", v.Checked-v.Equal, v.Checked)
-	case v.Unfinished:
+	case v.Unfinished && isAlone:
 		err = fmt.Errorf("the run is not done: it has processed %s rows so far", formatNumber(run.Rows))
 	case found < run.Counts.Moved:
 		err = fmt.Errorf(
 			"the journal records %s moved rows, but only %s of them were found: the data is not as the run left it",
 			formatNumber(run.Counts.Moved), formatNumber(found),
 		)
-	case found > 0 && v.Checked == 0 && v.Skipped.RolledBack == 0:
+	case found > 0 && v.Checked == 0 && v.Skipped.RolledBack == 0 && isAlone:
 		err = fmt.Errorf(
 			"all %s moved rows are gone or were changed after the run, so nothing could be verified; if a later run has "+
 				"moved them, verify that run", formatNumber(found),

@@ -40,6 +40,8 @@ type runView struct {
 	// Failures lists the first 10,000 rows that were not moved.
 	Failures []journal.Failure `json:"failures,omitempty"`
 	Omitted  int64             `json:"failures_cut,omitempty"` // failures that are not listed
+
+	isAbandoned bool // the journal is one of a directory, and no run will resume it
 }
 
 // newRunView builds the view of a run from its journal. It leaves RunStatus and Status unset.
@@ -83,11 +85,17 @@ func (v runView) table(w io.Writer) {
 	if v.Method == journal.MethodPlaintext {
 		fmt.Fprint(w, ", with the plaintext method")
 	}
-	fmt.Fprintf(w, "; %s\n", report.State(v.Done, v.RunStatus, v.Status))
+	state := report.State(v.Done, v.RunStatus, v.Status)
+	if v.isAbandoned {
+		state = "stopped before it was done; a later start covers its other rows"
+	}
+	fmt.Fprintf(w, "; %s\n", state)
 	if note := report.KeptNote(v.Output == "", v.Starts, v.Kept); note != "" {
 		fmt.Fprintln(w, note)
 	}
-	writeFailures(w, v.Failures, v.Omitted, fmt.Sprintf(
-		"meridian migrate status %s --list-failed", cliout.ShellQuote(v.Journal),
-	))
+	hint := fmt.Sprintf("meridian migrate status %s --list-failed", cliout.ShellQuote(v.Journal))
+	if v.Journal == "" {
+		hint = jsonHint(v.Failures, v.Omitted)
+	}
+	writeFailures(w, v.Failures, v.Omitted, hint)
 }
