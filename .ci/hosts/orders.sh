@@ -62,12 +62,6 @@ create_database_user() {
   export DB=${APPLICATION_DB/meridian@/$1@}
 }
 
-# regions_in_census prints the regions that the census of docs/guides/move-region.md finds.
-regions_in_census() {
-  run_block docs/guides/move-region.md census >&2
-  grep -v '^+' "$folder/census.log" | grep -oE 'cn-[a-z]+-self' | sort -u | paste -sd' '
-}
-
 # deploy OLD NEW [LINE] starts another instance of the application, and then stops the previous one. OLD and NEW are
 # "app" or "new": the settings that the instance has for each of its two clients. LINE replaces its choice of a writer.
 deploy() {
