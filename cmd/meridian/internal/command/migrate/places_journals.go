@@ -62,7 +62,8 @@ func statusOfAll(l *loop[runView], dir string) error {
 
 // rollBackAll implements `meridian migrate rollback` for a directory.
 func (f *rollbackFlags) rollBackAll(c *cobra.Command, l *loop[rollbackView]) error {
-	if _, err := f.table.readPlaces(); err != nil {
+	file, err := f.table.readPlaces()
+	if err != nil {
 		return err
 	}
 	if isDir(f.journal) {
@@ -87,6 +88,7 @@ func (f *rollbackFlags) rollBackAll(c *cobra.Command, l *loop[rollbackView]) err
 			return nil
 		}
 		hasLater[place] = true
+		f.context, _ = constantsOf(header, file) // only the check of a key that was imported again needs them
 		f.table = tableFlags{db: f.table.db, url: f.table.url}
 		f.journal = p.Journal
 		f.part = p
@@ -94,8 +96,23 @@ func (f *rollbackFlags) rollBackAll(c *cobra.Command, l *loop[rollbackView]) err
 	})
 }
 
-// verifyAll implements `meridian migrate verify` for a directory. A journal has only hashes of the constants of its
-// context, so those come from --places.
+// constantsOf finds the constants of a run's context in a file, because the run's journal has only their hashes.
+func constantsOf(h journal.Header, file *places.File) (constants []string, ok bool) {
+	recorded := h.Options[journal.OptionContext]
+	for _, e := range file.Places {
+		if journal.RedactValues(e.Context) == recorded {
+			return e.Context, true
+		}
+	}
+	return nil, recorded == ""
+}
+
+// placesAdvice says how to supply the constants of a run's context for a directory of journals.
+func placesAdvice(h journal.Header) string {
+	return fmt.Sprintf("pass --places FILE with the context of that run, %q", h.Options[journal.OptionContext])
+}
+
+// verifyAll implements `meridian migrate verify` for a directory.
 func (f *verifyFlags) verifyAll(c *cobra.Command, l *loop[verifyView]) error {
 	file, err := f.table.readPlaces()
 	if err != nil {
@@ -103,14 +120,11 @@ func (f *verifyFlags) verifyAll(c *cobra.Command, l *loop[verifyView]) error {
 	}
 	var evidence int64
 	err = l.eachJournal(f.journal, func(p *part[verifyView], header journal.Header, _ journal.History) error {
-		f.table = tableFlags{db: f.table.db, url: f.table.url}
-		if recorded := header.Options[journal.OptionContext]; recorded != "" {
-			i := slices.IndexFunc(file.Places, func(e places.Entry) bool { return journal.RedactValues(e.Context) == recorded })
-			if i < 0 {
-				return clierr.UsageError("%s: pass --places FILE with the context of that run, %q", p.Journal, recorded)
-			}
-			f.table.constants = file.Places[i].Context
+		constants, ok := constantsOf(header, file)
+		if !ok {
+			return clierr.UsageError("%s: %s", p.Journal, placesAdvice(header))
 		}
+		f.table = tableFlags{db: f.table.db, url: f.table.url, constants: constants}
 		f.source = &tableSource{flags: &f.table}
 		f.journal = p.Journal
 		f.part = p

@@ -54,6 +54,9 @@ func (f *rollbackFlags) contextAdvice(h journal.Header) string {
 	if recorded == journal.RedactValues(f.context) {
 		return ""
 	}
+	if f.part != nil {
+		return placesAdvice(h)
+	}
 	return fmt.Sprintf("pass the same --context as for the run, which used %q", recorded)
 }
 

@@ -94,7 +94,7 @@ func (s changedTable) openRestorer(
 }
 
 func (s changedTable) openWithContexts(ctx context.Context, p *cliout.Printer) (pairReader, func() error, error) {
-	flags := tableFlags{db: s.flags.table.db, constants: s.flags.context}
+	flags := tableFlags{db: s.flags.table.db, url: s.flags.table.url, constants: s.flags.context}
 	if err := flags.applyHeader(s.header); err != nil {
 		return nil, nil, err
 	}
