@@ -113,6 +113,41 @@ func TestVerdictPassesOnlyWhatTheFileLeaves(t *testing.T) {
 	}
 }
 
+// The application keeps running between a plan's census and its read of a table.
+func TestPlanFailsOnlyForCiphertextsThatBothCensusesCount(t *testing.T) {
+	file := mustResolve(t, plainEntry)
+	for name, c := range map[string]struct {
+		planned, later int64
+		unread         error
+		wantCensuses   int
+		wantPass       bool
+	}{
+		"all planned":            {planned: 10, wantPass: true},
+		"one deleted":            {planned: 9, later: 9, wantCensuses: 1, wantPass: true},
+		"all deleted":            {wantCensuses: 1, wantPass: true},
+		"one not selected":       {planned: 9, later: 10, wantCensuses: 1},
+		"later census has a gap": {planned: 9, unread: os.ErrPermission, wantCensuses: 1},
+	} {
+		s := NewSurvey(file)
+		s.Count("public.orders.dek", 10, true)
+		s.Plan(file.Places[0], c.planned)
+		censuses := 0
+		err := s.Recount(func() (*Survey, error) {
+			censuses++
+			later := NewSurvey(file)
+			later.Count("public.orders.dek", c.later, true)
+			later.Unread = c.unread
+			return later, nil
+		})
+		if err != nil || censuses != c.wantCensuses {
+			t.Errorf("%s: %d further censuses, %v; want %d", name, censuses, err, c.wantCensuses)
+		}
+		if err := s.Verdict(); (err == nil) != c.wantPass {
+			t.Errorf("%s: the verdict is %v; want it to pass: %t", name, err, c.wantPass)
+		}
+	}
+}
+
 // busyDatabase always has a ciphertext to move in public.orders.dek.
 type busyDatabase struct {
 	file          *File

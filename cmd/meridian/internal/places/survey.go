@@ -24,7 +24,8 @@ type Column struct {
 	LeaveBecause string `json:"leave_because,omitempty"`
 
 	hasArray  bool
-	positions int   // the length of its longest array, up to the last ciphertext
+	positions int // the length of its longest array, up to the last ciphertext
+	isPlanned bool
 	planned   int64 // the ciphertexts that a plan has selected
 }
 
@@ -120,7 +121,27 @@ func (s *Survey) ToMove() (blobs int64) {
 }
 
 // Plan notes that a run of an entry would move some ciphertexts, which then do not count against the verdict.
-func (s *Survey) Plan(e Entry, blobs int64) { s.column(e.column).planned += blobs }
+func (s *Survey) Plan(e Entry, blobs int64) {
+	c := s.column(e.column)
+	c.isPlanned = true
+	c.planned += blobs
+}
+
+// Recount takes another census if the plans have covered only a part of a column, and keeps each column's lower count.
+// The application may have replaced or deleted the other ciphertexts before a plan read their rows.
+func (s *Survey) Recount(census func() (*Survey, error)) error {
+	if !slices.ContainsFunc(s.Columns, func(c *Column) bool { return c.isPlanned && c.planned < c.NeedSource }) {
+		return nil
+	}
+	later, err := census()
+	if err != nil || later.Unread != nil { // a column that was not read would count as empty
+		return err
+	}
+	for _, c := range s.Columns {
+		c.NeedSource = min(c.NeedSource, later.column(c.Name).NeedSource)
+	}
+	return nil
+}
 
 // Verdict fails unless the census has read everything, and only the columns that the file leaves need the source.
 func (s *Survey) Verdict() error {

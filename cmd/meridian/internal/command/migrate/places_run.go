@@ -136,6 +136,11 @@ func (f *planFlags) planPlaces(c *cobra.Command, l *loop[planView]) error {
 			l.printer.WarnAlways("%s has nothing to move, so its encryption context was not checked.", c.Name)
 		}
 	}
+	if l.failure == nil { // rows that would fail explain a shortfall
+		if err := survey.Recount(s.Survey); err != nil {
+			return err
+		}
+	}
 	f.method.regions.report(l.printer)
 	return l.verdict(survey)
 }
