@@ -22,6 +22,7 @@ var unexplainable = []struct {
 }{
 	{"", []string{"batch"}, "--batch sends many rows; try one row without it"},
 	{"audit tail", []string{"out-dir"}, "--out-dir writes files"},
+	{"audit tail", []string{"follow"}, "--follow would never end"},
 	{"bench", nil, "the benchmark sends its own requests"},
 	{"cluster secret generate", nil, "the command writes a file, and sends no request"},
 	{"key census", []string{"out"}, "--out writes a file"},

@@ -73,6 +73,11 @@ func parse(text []byte) (*File, error) {
 		switch {
 		case e.Table == "" || e.Column == "":
 			return errors.New("table and column are required")
+		case e.IsLeft() && e.Where != "":
+			return errors.New("leave-because leaves the whole column, so it cannot have a where; to leave the rows of a " +
+				"key, pass --skip-key")
+		case strings.EqualFold(e.LeaveBecause, "false"), strings.EqualFold(e.LeaveBecause, "no"):
+			return errors.New("leave-because takes a reason; to move the column, delete that field")
 		case textfile.FoldName(strings.Trim(e.Extract, "\"`")) == textfile.FoldName(e.Column):
 			return errors.New(`extract is only the column's name; quote an expression with " #", at which YAML starts a comment`)
 		}

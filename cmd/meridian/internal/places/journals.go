@@ -47,6 +47,9 @@ func Lock(dir string) (io.Closer, error) {
 
 // Start creates and locks a directory of journals for a further start. The caller must call Close.
 func Start(dir string, now time.Time) (*JournalDir, error) {
+	if startName.MatchString(filepath.Base(dir)) {
+		return nil, fmt.Errorf("%s belongs to one start; pass the directory above it", dir)
+	}
 	if err := outfile.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -125,6 +128,8 @@ func Journals(dir string) (paths []string, _ error) {
 		switch {
 		case err != nil && entry != nil && entry.Name() == "lost+found": // at the root of a volume, and only for root
 			return fs.SkipDir
+		case strings.HasSuffix(path, undo.Path(".journal")) && isEmpty(strings.TrimSuffix(path, undo.Path(""))):
+			return fmt.Errorf("%s has lost its journal; restore that, or move this file away to go on without its rows", path)
 		case err == nil && strings.HasSuffix(path, ".journal") && !entry.IsDir() && !isUnchanged(path):
 			paths = append(paths, path)
 		}

@@ -48,6 +48,8 @@ func TestMistakesInAFileAreNamed(t *testing.T) {
 		"contxt":                      {"{table: orders, key: id, column: dek, contxt: [a=b]}"},
 		"twice":                       {"{table: orders, key: id, column: dek, column: doc}"},
 		"table and column":            {"{key: id, column: dek}"},
+		"cannot have a where":         {"{table: orders, column: dek, where: id = 1, leave-because: hold}"},
+		"takes a reason":              {"{table: orders, key: id, column: dek, leave-because: false}"},
 		"key is required":             {"{table: orders, column: dek}"},
 		"delete the todo: add it":     {"{table: orders, key: id, column: dek, todo: add it}"},
 		"YAML starts a comment":       {"table: orders\n  key: id\n  column: doc\n  extract: doc #>> '{k}'"},
@@ -195,6 +197,9 @@ func TestJournalsKeepTheirOrderAndWhatMayHaveChangedRows(t *testing.T) {
 			t.Error("a rollback of one start can overlap with a run")
 		}
 		start.Close()
+		if _, err := Start(filepath.Dir(path), time.Now()); err == nil {
+			t.Error("a start can be inside another, where a rollback would take it out of order")
+		}
 		paths = append(paths, path)
 	}
 	if got, err := Journals(dir); err != nil || !slices.Equal(got, []string{paths[0], paths[2]}) {
@@ -204,5 +209,11 @@ func TestJournalsKeepTheirOrderAndWhatMayHaveChangedRows(t *testing.T) {
 		if got, err := RemoveIfUnchanged(paths[i]); got != want || err != nil {
 			t.Errorf("%s: removed is %t, %v; want %t", paths[i], got, err, want)
 		}
+	}
+	if err := os.Rename(paths[0], paths[0]+".undo"); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := Journals(dir); err == nil {
+		t.Errorf("got %q; want an error for the undo file without a journal", got)
 	}
 }

@@ -154,7 +154,7 @@ func (s *Survey) Verdict() error {
 		count := cliout.FormatCount(uint64(rest), "ciphertext", "ciphertexts")
 		if c.IsListed {
 			problems = append(problems, fmt.Errorf("%s is left with %s to move; check its failed rows, its extract and "+
-				"its where, and whether the application saves old values", c.Name, count))
+				"its where, and whether the application saves old values; --skip-key leaves a key's rows", c.Name, count))
 		} else {
 			problems = append(problems, fmt.Errorf("the file lacks %s, which has %s to move; add that column, with "+
 				"leave-because if it must stay", c.Name, count))

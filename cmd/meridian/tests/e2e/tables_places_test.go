@@ -136,9 +136,17 @@ func TestPlacesMoveADatabase(t *testing.T) {
 				t.Fatal("the rollback has not restored every value")
 			}
 		}
+		p.wantError(p.places("verify"), clierr.ExitVerification, "nothing could be verified")
+
+		// The same command works after the rollback. A later table, which is then dropped, blocks no other rollback.
+		s.exec("CREATE TABLE TABLE_NAME_old (id int PRIMARY KEY, tenant int, wrapped text)")
+		s.exec("INSERT INTO TABLE_NAME_old SELECT id, tenant, wrapped FROM TABLE_NAME")
+		p.complete(draft + "  - {table: app_keys_old, key: id, column: wrapped, context-from: [tenant=tenant]}\n")
 		p.finish(p.places("run"), clierr.ExitOK)
-		if got := p.journals(); len(got) != 16 {
-			t.Errorf("after a rollback and another run, got the files %q; want four more journals", got)
+		s.exec("DROP TABLE TABLE_NAME_old")
+		p.finish(p.command("rollback", "journals"), clierr.ExitNotFound)
+		if !slices.Equal(p.dump(), before) {
+			t.Error("the dropped table has stopped the rollback of the others")
 		}
 	})
 }

@@ -54,6 +54,9 @@ func (f *tableFlags) searchDatabase(
 		return err
 	}
 	search, err := table.OpenSearch(ctx, source, f.exclude, named)
+	if errors.Is(err, table.ErrPattern) && f.places != "" {
+		return clierr.UsageError("%s: exclude: %w", f.places, err)
+	}
 	if errors.Is(err, table.ErrPattern) {
 		return clierr.UsageError("--exclude: %w", err)
 	}

@@ -21,7 +21,8 @@ func (f *tableFlags) startDraft(ctx context.Context, p *cliout.Printer, path str
 		return nil, clierr.UsageError("--out: %s exists, and its contexts would be lost; choose another name", path)
 	}
 	draft := &places.Draft{NewSuggester: func(spec table.Spec) (*table.Suggester, error) {
-		t, err := (&tableFlags{db: f.db, url: f.url, spec: spec}).open(ctx, p)
+		flags := f.withSpec(spec)
+		t, err := flags.open(ctx, p)
 		if err != nil {
 			return nil, err
 		}

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/table"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
@@ -73,8 +76,8 @@ func runLoop[V textResult](c *cobra.Command, output *cliout.PrinterFlags, do fun
 	return err
 }
 
-// run executes a part, and prints its result for people under a label. Failed rows and a failed verification do not end
-// the loop, so run keeps their error in l.failure, and returns only other errors.
+// run executes a part, and prints its result for people under a label. It returns only an error that ends the loop, and
+// keeps any other in l.failure.
 func (l *loop[V]) run(p *part[V], label string, execute func() error) error {
 	if err := l.ctx.Err(); err != nil {
 		return tableError(err)
@@ -90,7 +93,7 @@ func (l *loop[V]) run(p *part[V], label string, execute func() error) error {
 	}
 	p.Error = err.Error()
 	err = clierr.Wrap(err, "%s: ", label)
-	if code := clierr.ExitCode(err); code != clierr.ExitFailedRows && code != clierr.ExitVerification {
+	if endsLoop(err) {
 		return err
 	}
 	if p.Result == nil {
@@ -100,6 +103,14 @@ func (l *loop[V]) run(p *part[V], label string, execute func() error) error {
 		l.failure = err
 	}
 	return nil
+}
+
+// endsLoop reports whether the error of a part stops the others. Failed rows and a failed verification do not, except at
+// --max-failures. Nor does a table that was dropped, because its journal stays in the directory.
+func endsLoop(err error) bool {
+	code := clierr.ExitCode(err)
+	concernsPart := code == clierr.ExitFailedRows || code == clierr.ExitVerification || errors.Is(err, table.ErrNoTable)
+	return !concernsPart || errors.Is(err, migrate.ErrTooManyFailures)
 }
 
 func (l *loop[V]) writeColumns(w io.Writer) {

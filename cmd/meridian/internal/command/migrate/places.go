@@ -48,15 +48,20 @@ func (f *tableFlags) readPlaces() (*places.File, error) {
 	return file, nil
 }
 
-// at returns the flags for an entry in the same database.
+// withSpec returns the flags for another table of the same database.
+func (f *tableFlags) withSpec(spec table.Spec) tableFlags {
+	return tableFlags{db: f.db, url: f.url, places: f.places, spec: spec}
+}
+
+// at returns the flags for an entry.
 func (f *tableFlags) at(e places.Entry) tableFlags {
-	return tableFlags{
-		db: f.db, url: f.url, places: f.places, key: []string{e.Key}, constants: e.Context,
-		entries: slices.Clone(e.ContextFrom),
-		spec: table.Spec{
-			Table: e.Table, Blob: e.Column, Extract: e.Extract, Where: e.Where, Context: e.ContextColumn, SkipsEmpty: true,
-		},
-	}
+	flags := f.withSpec(table.Spec{
+		Table: e.Table, Blob: e.Column, Extract: e.Extract, Where: e.Where, Context: e.ContextColumn, SkipsEmpty: true,
+	})
+	flags.key = []string{e.Key}
+	flags.constants = e.Context
+	flags.entries = slices.Clone(e.ContextFrom)
+	return flags
 }
 
 // usePlace makes an entry the source of the rows.

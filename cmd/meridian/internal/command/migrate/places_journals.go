@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/table"
 	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/places"
@@ -89,7 +90,7 @@ func (f *rollbackFlags) rollBackAll(c *cobra.Command, l *loop[rollbackView]) err
 		}
 		hasLater[place] = true
 		f.context, _ = constantsOf(header, file) // only the check of a key that was imported again needs them
-		f.table = tableFlags{db: f.table.db, url: f.table.url}
+		f.table = f.table.withSpec(table.Spec{})
 		f.journal = p.Journal
 		f.part = p
 		return l.run(p, p.Journal, func() error { return f.run(c) })
@@ -118,25 +119,27 @@ func (f *verifyFlags) verifyAll(c *cobra.Command, l *loop[verifyView]) error {
 	if err != nil {
 		return err
 	}
-	var evidence int64
+	var compared int64
 	err = l.eachJournal(f.journal, func(p *part[verifyView], header journal.Header, _ journal.History) error {
 		constants, ok := constantsOf(header, file)
 		if !ok {
 			return clierr.UsageError("%s: %s", p.Journal, placesAdvice(header))
 		}
 		f.table = tableFlags{db: f.table.db, url: f.table.url, constants: constants}
+		f.method.regions.from = header.From // a directory may have both a move and a rotation
+		f.method.regions.to = header.To
 		f.source = &tableSource{flags: &f.table}
 		f.journal = p.Journal
 		f.part = p
 		err := l.run(p, p.Journal, func() error { return f.run(c, nil) })
 		if p.Result != nil {
-			evidence += p.Result.Checked + p.Result.Skipped.RolledBack
+			compared += p.Result.Checked
 		}
 		return err
 	})
-	if err == nil && evidence == 0 {
+	if err == nil && compared == 0 {
 		return clierr.Fail(clierr.ExitVerification,
-			errors.New("all moved rows are gone or were changed after their runs, so nothing could be verified"))
+			errors.New("all moved rows are gone, or were changed or rolled back, so nothing could be verified"))
 	}
 	return err
 }

@@ -89,11 +89,11 @@ func (r *placesRun) Run(e places.Entry, n, total int) (outcome places.Outcome, e
 		}
 		if v := f.part.Result; v != nil {
 			v.Journal = f.part.Journal
-			outcome = places.Outcome{Moved: v.Moved, HasFailed: v.Failed > 0}
+			outcome.Moved = v.Moved
 		}
+		outcome.HasFailed = err != nil || f.part.Result.Failed > 0
 		return errors.Join(err, errRemove)
 	})
-	outcome.HasFailed = outcome.HasFailed || f.part.Error != ""
 	r.moved += outcome.Moved
 	return outcome, err
 }
