@@ -188,7 +188,7 @@ func TestFailedRowsThatCannotBeWritten(t *testing.T) {
 		for _, format := range []string{"table", "jsonl"} {
 			s := &failureStream{out: bufio.NewWriter(fullDisk{}), json: format == "jsonl"}
 			p := &cliout.Printer{PrinterFlags: cliout.PrinterFlags{Format: format}, Out: fullDisk{}}
-			err := writeStatus(p, journalOf(t, failed), s)
+			err := writeStatus(p, nil, journalOf(t, failed), s)
 			if !errors.Is(err, errFull) || errors.As(err, new(interface{ ExitCode() int })) {
 				t.Errorf("%d rows, %s: got %v; want %q without a specific exit code", failed, format, err, errFull)
 			}

@@ -56,7 +56,7 @@ func TestPlainProgress(t *testing.T) {
 		var stderr bytes.Buffer
 		cfg := &migrate.Config{}
 		input := &rowInput{size: 1000}
-		bar := startProgressBar(&cliout.Printer{Err: &stderr}, input, cfg)
+		bar := startProgressBar(&cliout.Printer{Err: &stderr}, input, cfg, nil)
 		// The input has 1000 bytes. Each second, the run reads 10 of them, and counts 20 rows. It prints lines at 10 s
 		// and 20 s.
 		for range 25 { // seconds
@@ -74,7 +74,7 @@ func TestPlainProgress(t *testing.T) {
 	var stderr bytes.Buffer
 	cfg := &migrate.Config{}
 	for _, flags := range []cliout.PrinterFlags{{Quiet: true}, {NoProgress: true}} {
-		startProgressBar(&cliout.Printer{PrinterFlags: flags, Err: &stderr}, &rowInput{}, cfg)
+		startProgressBar(&cliout.Printer{PrinterFlags: flags, Err: &stderr}, &rowInput{}, cfg, nil)
 		if cfg.Progress != nil {
 			t.Errorf("progress is reported despite %+v", flags)
 		}
