@@ -133,8 +133,9 @@ func readPlanBatch(from rowfile.Format) (rows []*rowfile.Row, err error) {
 	return rows, nil
 }
 
-// planBatchRows is the number of rows that are planned together.
-const planBatchRows = 500
+// planBatchRows is the number of rows that are planned together. Rows are often sorted by tenant, so it takes many to
+// have enough keys for concurrent lookups.
+const planBatchRows = 8000
 
 // addAll adds a batch of rows to the plan. The lookups and dry runs that they need run concurrently.
 func (p *Plan) addAll(ctx context.Context, rows []*rowfile.Row) error {

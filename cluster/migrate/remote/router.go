@@ -125,13 +125,30 @@ func (r *router) routeAll(ctx context.Context, rows []*rowfile.Row) ([]lookupRes
 	found := make([]lookupResult[route], len(rows))
 	lookups, ctx := errgroup.WithContext(ctx)
 	lookups.SetLimit(migrate.DefaultParallel)
+	// The first row of each key goes ahead. Otherwise the adjacent rows of one key would fill all slots, and wait together.
+	var first, further []int
+	type keys struct {
+		from crypto.Header
+		to   string
+	}
+	isSeen := map[keys]bool{}
 	for i, row := range rows {
 		if a, known := r.cachedRoute(row); known {
 			found[i] = r.withContextOf(row, a)
 			continue
 		}
+		blob, _ := crypto.ParseBlob(row.Blob) // foreign blobs share the zero header
+		pair := keys{blob.Header, row.To}
+		if isSeen[pair] {
+			further = append(further, i)
+		} else {
+			isSeen[pair] = true
+			first = append(first, i)
+		}
+	}
+	for _, i := range append(first, further...) {
 		lookups.Go(func() (err error) {
-			found[i].value, found[i].rowErr, err = r.routeUncached(ctx, row)
+			found[i].value, found[i].rowErr, err = r.routeUncached(ctx, rows[i])
 			return err
 		})
 	}

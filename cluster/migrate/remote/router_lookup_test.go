@@ -49,8 +49,8 @@ func TestSourceIsQueriedOnlyForAliases(t *testing.T) {
 	}
 }
 
-// Each row names a different destination key, and the router must look them all up concurrently. The fake holds back each
-// lookup until all have arrived, so sequential lookups would time out.
+// Three adjacent rows name each destination key, and the router must look up all keys concurrently. The fake holds back
+// each lookup until all have arrived, so sequential lookups would time out.
 func TestKeysAreLookedUpConcurrently(t *testing.T) {
 	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
 	came, all := make(chan struct{}, migrate.DefaultParallel), make(chan struct{})
@@ -70,8 +70,8 @@ func TestKeysAreLookedUpConcurrently(t *testing.T) {
 		return map[string]any{"KeyMetadata": map[string]string{"KeyId": to.key.String()}}
 	})
 	var lines []string
-	for i := range migrate.DefaultParallel {
-		lines = append(lines, strings.Replace(from.row(t, "x", ""), "{", fmt.Sprintf(`{"to":"alias/%d",`, i), 1))
+	for i := range 3 * migrate.DefaultParallel {
+		lines = append(lines, strings.Replace(from.row(t, "x", ""), "{", fmt.Sprintf(`{"to":"alias/%d",`, i/3), 1))
 	}
 	if _, err := newRouter(from.region(t), to.region(t), Mapping{}).routeAll(t.Context(), rowsOf(t, lines...)); err != nil {
 		t.Error(err)
