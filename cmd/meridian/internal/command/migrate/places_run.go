@@ -126,8 +126,9 @@ func (f *planFlags) planPlaces(c *cobra.Command, l *loop[planView]) error {
 		}
 		survey.Plan(e, v.RowsToMove())
 		column := e.Table + "." + e.Column
-		if e.Todo != "" && v.Extract != nil && v.Extract.TryOne != "" && !hasTrial[column] && l.printer.IsHuman() {
+		if v.Extract != nil && v.Extract.TryOne != "" && !hasTrial[column] && l.printer.IsHuman() {
 			hasTrial[column] = true
+			fmt.Fprintln(l.printer.Out, "  An application that authenticates its wrapped key cannot read a moved row, so try one.")
 			fmt.Fprintln(l.printer.Out, "  To move one row:", cliout.Printable(v.Extract.TryOne))
 		}
 	}
