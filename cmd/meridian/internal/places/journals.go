@@ -41,7 +41,7 @@ func Lock(dir string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer root.Close()
+	defer func() { _ = root.Close() }() // opened read-only
 	return runfile.LockDir(root, false)
 }
 

@@ -1,9 +1,9 @@
 package migrate
 
 import (
+	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"slices"
@@ -85,8 +85,12 @@ func (l *loop[V]) run(p *part[V], label string, execute func() error) error {
 	err := execute()
 	l.Parts = append(l.Parts, p)
 	if p.Result != nil && l.printer.IsHuman() {
-		fmt.Fprint(l.printer.Out, cliout.Printable(label), ": ")
-		(*p.Result).table(l.printer.Out)
+		var text bytes.Buffer
+		text.WriteString(cliout.Printable(label) + ": ")
+		(*p.Result).table(&text)
+		if _, err := text.WriteTo(l.printer.Out); err != nil {
+			return err
+		}
 	}
 	if err == nil {
 		return nil

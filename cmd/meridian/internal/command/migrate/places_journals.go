@@ -72,7 +72,7 @@ func (f *rollbackFlags) rollBackAll(c *cobra.Command, l *loop[rollbackView]) err
 		if err != nil {
 			return clierr.UsageError("--journal: %w", err)
 		}
-		defer lock.Close()
+		defer func() { _ = lock.Close() }() // opened read-only
 	}
 	hasLater := map[string]bool{}
 	return l.eachJournal(f.journal, func(p *part[rollbackView], header journal.Header, history journal.History) error {

@@ -128,8 +128,10 @@ func (f *planFlags) planPlaces(c *cobra.Command, l *loop[planView]) error {
 		column := e.Table + "." + e.Column
 		if v.Extract != nil && v.Extract.TryOne != "" && !hasTrial[column] && l.printer.IsHuman() {
 			hasTrial[column] = true
-			fmt.Fprintln(l.printer.Out, "  An application that authenticates its wrapped key cannot read a moved row, so try one.")
-			fmt.Fprintln(l.printer.Out, "  To move one row:", cliout.Printable(v.Extract.TryOne))
+			const advice = "  An application that authenticates its wrapped key cannot read a moved row, so try one.\n"
+			if _, err := fmt.Fprintln(l.printer.Out, advice+"  To move one row:", cliout.Printable(v.Extract.TryOne)); err != nil {
+				return err
+			}
 		}
 	}
 	for _, c := range survey.Columns {

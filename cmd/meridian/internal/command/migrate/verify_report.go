@@ -16,7 +16,7 @@ import (
 type verifyView remote.Verification
 
 func (v verifyView) table(w io.Writer) {
-	fmt.Fprintf(
+	_, _ = fmt.Fprintf( // w is in memory
 		w, "rows %s: moved %s, compared %s, equal %s\n", formatNumber(v.Rows), formatNumber(v.Moved),
 		formatNumber(v.Checked), formatNumber(v.Equal),
 	)
