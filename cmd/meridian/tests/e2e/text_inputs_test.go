@@ -22,6 +22,7 @@ var textInputs = map[string]string{
 	"--config":                 "key list --config <profile.json>",
 	"server --config":          "config check --config <node/a.yaml>",
 	"--regions":                "key list --regions <regions.yaml>",
+	"--places":                 "migrate run --db postgres://app@127.0.0.1:1/app --from r1 --to r1 --journal j --places <places.yaml>",
 	"--root-key":               "backup check one.backup --root-key <node/root.key>",
 	"--recovery-key":           restoreLine + "--recovery-key <node/root.key>",
 	"seal add FILE":            "seal add root <node/root.key> --shared --dry-run",

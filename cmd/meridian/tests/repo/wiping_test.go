@@ -23,7 +23,6 @@ var unwipedSecrets = map[string][]string{
 		"command/crypt.NewEncryptCommand: result.Plaintext",
 		"command/crypt.asymmetricFlags.tryVersions: result.Plaintext",
 		"command/crypt.decryptRequest.sendWithFailover: _",
-		"command/crypt.explainAcrossRegions: _",
 		"command/crypt.reencryptFlags.reencryptInRegion: result.Plaintext",
 		"command/setup.host.checkProvider: key",
 		"crypto.convertPrivateKey: material",
