@@ -45,6 +45,11 @@ AWS KMS calls go to them, but it keeps its AWS credentials unless you pass --aws
 Data is stored in a temporary directory and deleted on exit, unless you pass
 --persist. Do not use this in production: the access key is public.
 
+To stop one server, kill its process: --ready-file lists each server's "pid" and
+"data" directory. --restart starts it again after a delay. To do that by hand, run
+"meridian server --config DATA/../../NODE.yaml" with the same --set flags, and
+stop that process yourself.
+
 In a container, pass --host with the container's name, so that a published port
 and other containers reach the API. Everyone who can connect then has root access.`,
 		Example: `  meridian dev
