@@ -1,6 +1,7 @@
 package kms
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,9 @@ const (
 	windowShrinkage = 8
 )
 
+// laterPages limits the pages of changes that ReadOlder reads to find the ends of writes. Most writes end at once.
+const laterPages = 3
+
 // AuditLimits bounds the work of [AuditSearch.ReadNewest].
 type AuditLimits struct {
 	Rows     int
@@ -33,7 +37,15 @@ var errTooDense = errors.New("the newest records are too many to read: narrow th
 func (search *AuditSearch) ReadNewest(
 	ctx context.Context, limits AuditLimits, omit func(*AuditRecord) bool,
 ) (AuditRows, error) {
-	rows, err := search.readNewestInRegion(ctx, limits, omit)
+	return search.ReadOlder(ctx, "", limits, omit)
+}
+
+// ReadOlder is like ReadNewest, but continues the search from the Before of an earlier result, if before is set. It
+// leaves out the writes that already have a row in an earlier result.
+func (search *AuditSearch) ReadOlder(
+	ctx context.Context, before string, limits AuditLimits, omit func(*AuditRecord) bool,
+) (AuditRows, error) {
+	rows, err := search.readNewestInRegion(ctx, before, limits, omit)
 	if err != nil {
 		return rows, err
 	}
@@ -43,7 +55,7 @@ func (search *AuditSearch) ReadNewest(
 		if err != nil {
 			return err
 		}
-		other, err := there.readNewestInRegion(ctx, limits, omit)
+		other, err := there.readNewestInRegion(ctx, before, limits, omit)
 		if err == nil {
 			rows.addRegion(other, search.c.PartnerIDs(ctx)[0])
 			searched = append(searched, partner)
@@ -57,16 +69,21 @@ func (search *AuditSearch) ReadNewest(
 	return rows, nil
 }
 
-// readNewestInRegion is ReadNewest for one region.
+// readNewestInRegion is ReadOlder for one region.
 //
 // The API reads only forwards. If the period does not fit into one page, the search therefore goes backwards through it
 // in time windows. It narrows a window that does not fit into a page, and widens the next after one that does.
 func (search *AuditSearch) readNewestInRegion(
-	ctx context.Context, limits AuditLimits, omit func(*AuditRecord) bool,
+	ctx context.Context, before string, limits AuditLimits, omit func(*AuditRecord) bool,
 ) (AuditRows, error) {
-	r := newestReader{search: search, limits: limits, omit: omit, started: time.Now()}
+	older := *search
+	older.query.Until = cmp.Or(before, search.query.Until)
+	r := newestReader{search: &older, limits: limits, omit: omit, started: time.Now()}
 	r.rows.endedWrites = map[string]bool{}
-	whole, err := r.read(ctx, search.query, 1)
+	whole, err := r.read(ctx, older.query, 1)
+	if err == nil && before != "" {
+		err = r.noteLaterWrites(ctx, search.query.Until)
+	}
 	if err != nil {
 		return AuditRows{}, err
 	}
@@ -130,6 +147,20 @@ func (r *newestReader) read(ctx context.Context, q AuditQuery, maxPages int) (w 
 		}
 	}
 	return w, nil
+}
+
+// noteLaterWrites marks the writes as ended that have a record between the end of the reader's period and until. Their
+// earlier records would otherwise look like unfinished writes.
+func (r *newestReader) noteLaterWrites(ctx context.Context, until string) error {
+	q := r.search.query
+	q.Since = q.Until
+	q.Until = until
+	q.File = string(auditlog.Changes)
+	later, err := r.read(ctx, q, laterPages)
+	for _, record := range later.records {
+		r.rows.endedWrites[record.Request] = true
+	}
+	return err
 }
 
 // accept adds a complete window that begins at start, and reports whether the search needs an older window.

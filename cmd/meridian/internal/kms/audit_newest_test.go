@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -229,5 +230,43 @@ func TestReadNewestShowsOneRowForEachRequest(t *testing.T) {
 	want := []string{"settled write", "begun open", "request read"}
 	if err != nil || !slices.Equal(got, want) || rows.Omitted != 1 || rows.Before != "" {
 		t.Errorf("got %q with %d omitted, Before %q and the error %v; want %q with 1", got, rows.Omitted, rows.Before, err, want)
+	}
+}
+
+// Twenty writes overlap at any time, so each page ends between the two records of some writes. Write 0 never ends.
+func TestReadOlderDoesNotRepeatAWriteAsUnfinished(t *testing.T) {
+	const writes, overlap = 400, 20
+	log := new(testLog)
+	record := func(event string, write int) {
+		log.fill("Decrypt", 1, time.Duration(len(log.records))*time.Millisecond, 0)
+		last := &log.records[len(log.records)-1]
+		last.Event = event
+		last.Request = strconv.Itoa(write)
+	}
+	for i := range writes + overlap {
+		if i < writes {
+			record("begun", i)
+		}
+		if i > overlap {
+			record("ended", i-overlap)
+		}
+	}
+	search := log.serve(t).SearchAudit(AuditQuery{Since: formatAuditTime(logStart)}, t.Errorf)
+	events := map[string]int{}
+	for before := ""; ; {
+		rows, err := search.ReadOlder(t.Context(), before, testLimits, func(*AuditRecord) bool { return false })
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, row := range rows.Records {
+			events[row.Event]++
+		}
+		before = rows.Before
+		if before == "" {
+			break
+		}
+	}
+	if want := map[string]int{"ended": writes - 1, "begun": 1}; !maps.Equal(events, want) {
+		t.Errorf("the pages have the rows %v, want %v", events, want)
 	}
 }
