@@ -72,7 +72,10 @@ async function runEach(create, part, placeholders) {
       try {
         paste(lines[i], placeholders?.(lines[i], region));
       } catch (error) {
-        failures.push(`on the page of ${region}: ${error.message}`);
+        // A disable in the pair ends with code 5 while a replica serves. The first command must leave none.
+        if (i === 0 || error.status !== 5 || !error.stderr.includes(`may still serve in ${THIRD}`)) {
+          failures.push(`on the page of ${region}: ${error.message}`);
+        }
       }
     }
   }
@@ -127,6 +130,20 @@ const STATE = '.title';
 const disable = (flags) => `key disable KEY ${flags} ${CONFIRM}`;
 const schedule = (flags) => `key delete KEY ${flags} ${CONFIRM}`;
 const replicate = `key replica add KEY --to ${THIRD}`;
+
+test('a key that is disabled in one region can still be disabled in all, with its first command', async () => {
+  for (const [steps, regions] of [[[], [HOME, PARTNER]], [[replicate], [HOME, PARTNER, THIRD]]]) {
+    const [first] = await offered(key('', ...steps, disable('--here'))(HOME), STATE);
+    const id = first.split(' ')[3];
+    await eventually('the overview advises the wider disable', async () => {
+      await tab.goto('');
+      return (await tab.text()).includes(`to stop it in both regions, run meridian key disable ${id}`);
+    });
+    paste(first);
+    const states = regions.map((region) => world.json(`key describe ${id} --region ${region}`).state);
+    assert.deepEqual(states, regions.map(() => 'Disabled'), first);
+  }
+});
 
 for (const [name, create, part] of [
   ['a paired key', key('--tag a=b', 'key rotate KEY --every 90d'), 'main'],

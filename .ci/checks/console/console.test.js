@@ -81,6 +81,9 @@ test('keys are found by alias, description, tag and state', async () => {
   await root.inspect('keys');
   await root.search({ 'Alias or key id': 'BILL' });
   await root.shows('1 found', 'alias/legacy-billing');
+  await root.page.goBack();
+  await root.shows('alias/releases');
+  assert.equal(await root.page.getByLabel('Alias or key id').inputValue(), '');
   await root.search({ 'Alias or key id': '', Description: 'uploaded DOC' });
   await root.shows('1 found', 'alias/customer-files');
   await root.search({ Description: '', 'Tag name': 'team', 'Tag value': 'payments', State: 'PendingImport' });
@@ -177,7 +180,7 @@ test('a denied call links to its explanation', async () => {
   await root.shows(world.deniedRequest, 'statement 1 of policy uploads: it applies to other resources');
   await root.inspect('request');
   await root.follow('Audit');
-  await root.search({ Request: world.deniedRequest });
+  await root.search({ Request: world.deniedRequest, Since: '1s' });
   await root.shows('uploads 127.0.0.1 Encrypt alias/payments Denied');
   assert.equal(await root.page.locator('tbody tr').count(), 1);
   await root.goto(`audit?key=${world.json('key describe alias/payments').key_id.slice(0, 8)}…`);
@@ -268,7 +271,7 @@ test('every command that a page offers has valid flags and arguments', async () 
   }
   assert.ok(forms.size > 40, `${forms.size} forms`);
   for (const line of forms.values()) {
-    // The flag keeps the command from sending anything. It may still fail for a file that the user has to name.
+    // With the flag, the command sends its lookups and stops at its first write. It may still fail for a placeholder.
     assert.doesNotMatch(world.paste(`${line} --explain-api 2>&1 </dev/null || true`), /--help|Usage:/, line);
   }
 });
@@ -378,6 +381,7 @@ test('without access to the partner, a ready pair and a lost partner look differ
 
 test('selected text and an open box do not hide a changed state', async () => {
   const { page } = viewer;
+  const isBusy = () => document.querySelector(':popover-open') !== null || !getSelection().isCollapsed;
   const interruptions = {
     'selected text': () => page.locator('td.muted.nowrap').first().dblclick({ position: { x: 8, y: 18 } }),
     'an open box': () => page.getByRole('button', { name: 'Commands for backups' }).click(),
@@ -385,7 +389,7 @@ test('selected text and an open box do not hide a changed state', async () => {
   for (const [i, [name, interrupt]] of Object.entries(interruptions).entries()) {
     await viewer.goto('');
     await interrupt();
-    assert.ok(await page.evaluate(() => isBusy()), name);
+    assert.ok(await page.evaluate(isBusy), name);
     world.run(`seal keygen holder${i}.key`);
     world.run(`seal add holder${i} holder${i}.key --holder ${world.rootKey('cn-local-1')}`);
     await page.getByRole('rowheader', { name: `holder${i}` }).waitFor({ timeout: 15_000 });

@@ -17,7 +17,10 @@ import (
 	"meridian/crypto"
 )
 
-const defaultSince = "1h"
+const (
+	defaultSince = "1h"
+	beforeAnyLog = "2000-01-01"
+)
 
 var auditLimits = kms.AuditLimits{Rows: 100, Requests: 32, Time: 10 * time.Second}
 
@@ -32,8 +35,9 @@ type auditPage struct {
 func loadAudit(ctx context.Context, f *frame) auditPage {
 	page := auditPage{Since: cmp.Or(f.Param("since"), defaultSince)}
 	page.Now = cmp.Or(f.Param("now"), time.Now().UTC().Format(auditlog.TimeLayout)) // Older pages keep the period.
-	query, err := page.query(ctx, f)
-	if err != nil {
+	query, errQuery := page.query(ctx, f)
+	before, errBefore := parseBound("Until", f.Param("before"), time.Now())
+	if err := cmp.Or(errQuery, errBefore); err != nil {
 		page.Rows.Failure = newFailure(err)
 		return page
 	}
@@ -45,7 +49,7 @@ func loadAudit(ctx context.Context, f *frame) auditPage {
 		}
 		return !showRoutine && (isOwnCall(f, r) && isSuccessfulRead(r) || isSuccessfulSync(r))
 	}
-	page.Rows = newResult(f.session.SearchAudit(query, f.session.Warn).ReadNewest(ctx, auditLimits, omit))
+	page.Rows = newResult(f.session.SearchAudit(query, f.session.Warn).ReadOlder(ctx, before, auditLimits, omit))
 	page.Warnings = slices.Collect(strings.Lines(f.warnings.String()))
 	return page
 }
@@ -69,17 +73,21 @@ func (page auditPage) query(ctx context.Context, f *frame) (q kms.AuditQuery, _ 
 		OnlyRequests: new(true),
 		BestEffort:   true,
 	}
-	q.Since, err = parseBound("Since", page.Since, now)
+	since := page.Since
+	if q.Request != "" { // An id names one request, which a period could only hide.
+		since = beforeAnyLog
+	}
+	q.Since, err = parseBound("Since", since, now)
 	if err != nil {
 		return q, err
 	}
-	until := cmp.Or(f.Param("before"), f.Param("until"))
+	until := f.Param("until")
 	q.Until, err = parseBound("Until", until, now)
 	if err != nil {
 		return q, err
 	}
 	if q.Until != "" && q.Until <= q.Since {
-		return q, clierr.UsageError("Until (%s) must be later than Since (%s)", until, page.Since)
+		return q, clierr.UsageError("Until (%s) must be later than Since (%s)", until, since)
 	}
 	q.KeyID, err = findKey(ctx, f.session, f.Param("key"))
 	return q, err

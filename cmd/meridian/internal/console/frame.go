@@ -124,11 +124,30 @@ func inRegion[Body any](load func(context.Context, *frame) Body) func(context.Co
 	}
 }
 
-// loadPairStatus sets PairStatus if the object with this pairing is paired.
-func (f *frame) loadPairStatus(ctx context.Context, pairing *kms.Pairing) {
-	if pairing.IsPaired() {
+// loadPairStatus sets PairStatus if one of the objects with these pairings is paired.
+func (f *frame) loadPairStatus(ctx context.Context, pairings ...*kms.Pairing) {
+	if slices.ContainsFunc(pairings, (*kms.Pairing).IsPaired) {
 		status, err := regionstatus.Describe(ctx, f.session)
 		f.PairStatus = newResult(status.Pair, err)
+		f.pair = status.Pair
+	}
+}
+
+// correctHomes makes the survivor the home of paired objects. Until its rejoin, a region that was taken over from still
+// reports the former homes. loadPairStatus must have returned.
+func (f *frame) correctHomes(pairings ...*kms.Pairing) {
+	for _, pairing := range pairings {
+		if survivor := f.survivorOf(pairing); survivor != "" && pairing.Home != "" {
+			pairing.Home = survivor
+		}
+	}
+}
+
+// correctKeyHome is like correctHomes for a key, whose home is also its primary region.
+func (f *frame) correctKeyHome(k kms.Key) {
+	f.correctHomes(k.Pairing)
+	if f.survivorOf(k.Pairing) != "" && k.MultiRegion != nil {
+		k.MultiRegion.Primary = k.Pairing.Home
 	}
 }
 
@@ -140,6 +159,10 @@ func (f *frame) fail(err error) {
 		f.status = http.StatusNotFound
 	case clierr.ExitUsage:
 		f.status = http.StatusBadRequest
+	case clierr.ExitUnavailable: // Any other region may have the page's key or user.
+		for _, other := range f.Regions {
+			f.counterparts[other.ID] = f.Changed("region", other.ID)
+		}
 	}
 }
 

@@ -51,11 +51,6 @@ func loadKey(ctx context.Context, f *frame) (page keyPage) {
 	}
 	if err != nil {
 		f.fail(err)
-		if clierr.ExitCode(err) == clierr.ExitUnavailable { // Any other region may have the key.
-			for _, other := range f.Regions {
-				f.counterparts[other.ID] = f.Link("key", "region", other.ID, "id", f.Param("id"))
-			}
-		}
 		return page
 	}
 	s := f.session
@@ -70,6 +65,7 @@ func loadKey(ctx context.Context, f *frame) (page keyPage) {
 		func() { page.Policy = newResult(fetchKeyPolicy(ctx, s, k.ID)) },
 		func() { f.loadPairStatus(ctx, k.Pairing) },
 	)
+	f.correctKeyHome(k)
 	f.counterparts[f.Region.ID] = f.Link("key", "id", k.ID)
 	for _, replica := range page.Replicas.Value {
 		f.counterparts[replica.Region] = f.Link("key", "region", replica.Region, "id", replica.Key)

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"slices"
 
 	"meridian/cluster/protocol"
@@ -16,16 +17,15 @@ func (s shell) KeysMenu() menu {
 
 // KeyMenu has the commands that change a key's state and description.
 func (s shell) KeyMenu(k kms.Key) menu {
-	var calls []call
+	calls := s.disables(k)
 	switch {
 	case k.State == protocol.StatePendingDeletion, k.IsShared() && k.MultiRegion.LastOrder == "delete":
-		return s.menu(keyName(k), stateChange(k, "Cancel the deletion", "undelete")...)
+		return s.menu(keyName(k), append(calls, stateChange(k, "Cancel the deletion", "undelete")...)...)
 	case k.State == protocol.StatePendingImport:
-		calls = inHome(k.Pairing, newCall("Import the key material", "key import", k.ID).with("--in", "FILE"))
+		load := newCall("Import the key material", "key import", k.ID).with("--in", "FILE")
+		calls = append(calls, inHome(k.Pairing, load)...)
 	case k.State == protocol.StateDisabled:
-		calls = stateChange(k, "Enable", "enable")
-	default:
-		calls = stateChange(k, "Disable", "disable")
+		calls = append(calls, stateChange(k, "Enable", "enable")...)
 	}
 	describe := newCall("Change the description", "key update", k.ID).with("--description", k.Description)
 	if k.DeletionProtection == "Enabled" {
@@ -38,8 +38,43 @@ func (s shell) KeyMenu(k kms.Key) menu {
 	return s.menu(keyName(k), calls...)
 }
 
-// stateChange returns the forms of a change of state that a key allows. A replicated key changes in one region, in its
-// pair or, through its primary region, in all of them. A change is undone in the scope in which it was made.
+// disables returns the ways to disable a key, the widest first. Each is offered for as long as the key may serve in one
+// of its regions. Only --everywhere needs the primary region to run.
+func (s shell) disables(k kms.Key) (calls []call) {
+	disable := newCall("Disable", "key disable", k.ID)
+	survivor := s.survivorOf(k.Pairing) // This region's copy says nothing about the survivor's.
+	mayServeElsewhere := k.IsShared() && !k.MultiRegion.IsBlocked() &&
+		(k.State == protocol.StateEnabled || k.State == protocol.StateDisabled)
+	if (mayServeElsewhere || survivor != "") && s.hasReplicas(k) {
+		if primary := cmp.Or(survivor, k.MultiRegion.Primary); primary != "" {
+			calls = append(calls, disable.labelled(" in all its regions").with("--everywhere").in(primary))
+		}
+	}
+	if survivor != "" {
+		calls = append(calls, disable.labelled(" in "+survivor).in(survivor))
+	} else if mayServeElsewhere && k.Pairing.IsPaired() && !k.Pairing.Disabled {
+		calls = append(calls, disable.labelled(" in both regions of its pair"))
+	}
+	if k.State != protocol.StateEnabled {
+		return calls
+	}
+	if k.IsShared() {
+		disable = disable.labelled(" in this region").with("--here")
+	}
+	return append(calls, disable)
+}
+
+// hasReplicas reports whether a key has a copy in another region, apart from the partner's copy of a paired key.
+func (s shell) hasReplicas(k kms.Key) bool {
+	if !k.IsShared() {
+		return false
+	}
+	return !k.Pairing.IsPaired() || len(k.MultiRegion.Regions) > 2 || s.pair != nil && !k.MultiRegion.Has(s.pair.Partner)
+}
+
+// stateChange returns the forms of another change of state that a key allows, the widest first. A replicated key
+// changes in one region, in its pair or, through its primary region, in all of them. A change is undone in the scope in
+// which it was made.
 func stateChange(k kms.Key, label, verb string) []call {
 	form := func(scope string) call { return newCall(label+scope, "key "+verb, k.ID) }
 	if !k.IsShared() {
@@ -50,8 +85,7 @@ func stateChange(k kms.Key, label, verb string) []call {
 	pair := form(" in both regions of its pair")
 	var everywhere []call
 	if regions.Primary != "" {
-		everywhere = []call{form(" in all its regions").with("--everywhere")}
-		everywhere[0].region = regions.Primary
+		everywhere = []call{form(" in all its regions").with("--everywhere").in(regions.Primary)}
 	}
 	switch {
 	case verb == "enable" && regions.IsBlocked(),
@@ -62,10 +96,8 @@ func stateChange(k kms.Key, label, verb string) []call {
 		return inHome(k.Pairing, pair)
 	case verb == "enable", verb == "undelete":
 		return []call{here}
-	case verb == "disable" && k.Pairing.IsPaired(): // These two forms also work while the home is down.
-		return append([]call{here, pair}, everywhere...)
 	}
-	return append([]call{here}, everywhere...)
+	return append(everywhere, here)
 }
 
 func stateAllows(k kms.Key, action string) bool { return !protocol.StateForbids(k.State, action) }

@@ -49,11 +49,13 @@ func loadKeys(ctx context.Context, f *frame) keysPage {
 	}
 	page.Found = newResult(f.session.SearchKeys(ctx, q))
 	page.Pager = f.newPager(number, keysPerPage, page.Found.Value.Total)
+	var pairings []*kms.Pairing
 	for _, k := range page.Found.Value.Keys {
-		if k.Pairing.IsPaired() {
-			f.loadPairStatus(ctx, k.Pairing)
-			break
-		}
+		pairings = append(pairings, k.Pairing)
+	}
+	f.loadPairStatus(ctx, pairings...)
+	for _, k := range page.Found.Value.Keys {
+		f.correctKeyHome(k.Key)
 	}
 	return page
 }

@@ -8,14 +8,18 @@ import (
 	"meridian/cmd/meridian/internal/regionstatus"
 )
 
-// NodesMenu has the commands that change the members of a region.
-func (s shell) NodesMenu(nodes []regionstatus.Node) menu {
+// NodesMenu has the commands that change the members of a region. They all need a leader.
+func (s shell) NodesMenu(status regionstatus.Status) menu {
+	// A probe of a serving region's endpoints finds neither its voters nor its leader.
+	if status.Leader == "" && (status.Voters > 0 || status.State == regionstatus.StateUnavailable) {
+		return menu{}
+	}
 	calls := []call{newCall("Add a node: get a join token", "cluster token")}
-	if len(nodes) == 1 {
+	if len(status.Nodes) == 1 {
 		return s.menu("the nodes", calls...)
 	}
 	calls = append(calls, newCall("Move the leadership to another node", "cluster transfer-leader"))
-	for _, n := range nodes {
+	for _, n := range status.Nodes {
 		if n.ID != n.Address { // A probe names a node that did not respond by its endpoint.
 			calls = append(calls, newCall("Remove "+n.ID, "cluster remove", n.ID))
 		}
@@ -105,11 +109,20 @@ func (s shell) UsersMenu() menu {
 func (s shell) UserMenu(u kms.UserAccess) menu {
 	var calls []call
 	addInHome := func(changes ...call) { calls = append(calls, inHome(u.Pairing, changes...)...) }
+	addRevocation := func(c call, isNeededHere bool) {
+		if survivor := s.survivorOf(u.Pairing); survivor != "" { // This region's copy says nothing about the survivor's.
+			calls = append(calls, c.labelled(" in "+survivor).in(survivor))
+			c = c.labelled(" in this region")
+		}
+		if isNeededHere {
+			calls = append(calls, c)
+		}
+	}
 	addInHome(newCall("Create an access key", "ak create", u.Name).with("--out", u.Name+".next.env"))
 	for _, k := range u.AccessKeys {
-		if k.Status == "Active" {
-			calls = append(calls, newCall("Disable the access key "+k.ID, "ak disable", k.ID).with("--user", u.Name))
-		} else {
+		disable := newCall("Disable the access key "+k.ID, "ak disable", k.ID).with("--user", u.Name)
+		addRevocation(disable, k.Status == "Active")
+		if k.Status != "Active" {
 			addInHome(
 				newCall("Enable the access key "+k.ID, "ak enable", k.ID).with("--user", u.Name),
 				newCall("Delete the access key "+k.ID, "ak delete", k.ID).with("--user", u.Name),
@@ -121,15 +134,14 @@ func (s shell) UserMenu(u kms.UserAccess) menu {
 		addInHome(newCall("Stop trusting "+subject, "user trust remove", u.Name).with("--subject", subject))
 	}
 	if len(u.TrustedSubjects) > 0 {
-		calls = append(calls, newCall("End the sessions of its workloads", "user end-sessions", u.Name))
+		addRevocation(newCall("End the sessions of its workloads", "user end-sessions", u.Name), true)
 	}
 	addInHome(newCall("Attach a policy", "policy attach", "POLICY", u.Name))
 	for _, p := range u.Policies {
 		addInHome(newCall("Detach "+p.Name, "policy detach", p.Name, u.Name))
 	}
-	if u.Status == "Active" {
-		calls = append(calls, newCall("Disable the user", "user disable", u.Name))
-	} else {
+	addRevocation(newCall("Disable the user", "user disable", u.Name), u.Status == "Active")
+	if u.Status != "Active" {
 		addInHome(newCall("Enable the user", "user enable", u.Name))
 	}
 	addInHome(

@@ -85,7 +85,8 @@ func describePartners(regions []regionOverview) []regionOverview {
 		}
 		partner := &regions[at]
 		hasOwnReport := partner.HasDetails() || partner.Status.Pair != nil || len(partner.Status.Problems) > 0
-		isSilent := partner.Slow && r.Status.Pair.Unreachable // any report of its own is out of date
+		// An earlier report of its own is out of date, unless it already shows the outage.
+		isSilent := partner.Slow && r.Status.Pair.Unreachable && partner.Status.State != regionstatus.StateUnavailable
 		if isSilent || !partner.Slow && !hasOwnReport {
 			partner.Slow = false
 			partner.Status = regionstatus.Status{} // A probe also succeeds in a region that was declared lost.

@@ -240,6 +240,8 @@ func TestPagesExplainErrorsAndEmptyLists(t *testing.T) {
 	for _, path := range []string{"keys", "key?id=alias/a", "users", "audit"} {
 		b.shows(t, path, http.StatusOK, "The region is unreachable")
 	}
+	b.shows(t, "user?name=app", http.StatusOK, `href="?name=app&amp;region=cn-test-2"`)
+	b.shows(t, "key?id=K", http.StatusOK, `href="?id=K&amp;region=cn-test-2"`)
 }
 
 func TestPagesWarnOfADeletedKeyThatIsStillCalled(t *testing.T) {

@@ -3,11 +3,13 @@ package console
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/regionstatus"
 	"meridian/cmd/meridian/internal/target"
 )
@@ -112,6 +114,66 @@ func TestSlowPartnerIsUnreachableIfThePairStatusSaysSo(t *testing.T) {
 	b.Slow = true
 	if got := describePartners([]regionOverview{a, b})[1].Health().Label; got != "Unreachable" {
 		t.Errorf("the partner is shown as %q, want Unreachable", got)
+	}
+}
+
+// The calls to a region that hangs take so long that only some pages get a new report, and the others an earlier one.
+func TestPartnerThatHangsStaysUnavailable(t *testing.T) {
+	a := pairedRegion()
+	a.Status.Pair.Unreachable = true
+	b := trusting("b", "a")
+	b.Status = regionstatus.Status{State: regionstatus.StateUnavailable, Problems: []regionstatus.Problem{{Text: "down"}}}
+	for _, b.Slow = range []bool{false, true} {
+		if got := describePartners([]regionOverview{a, b})[1].Health(); got != unavailable {
+			t.Errorf("slow: %t: the partner is shown as %v, want %v", b.Slow, got, unavailable)
+		}
+	}
+}
+
+// The page is that of region a, the key's home. Region b is its partner, and c is a third region.
+func TestWidestDisableIsOfferedFirstAndUntilItHolds(t *testing.T) {
+	const (
+		everywhere    = "--everywhere --region a"
+		pair          = "--region a"
+		here          = "--here --region a"
+		everywhereInB = "--everywhere --region b"
+		inB           = "--region b"
+		enabled       = protocol.StateEnabled
+		disabled      = protocol.StateDisabled
+		active        = protocol.PairActive
+		lost          = protocol.PairLost
+	)
+	for name, c := range map[string]struct {
+		regions, state, order string
+		pairing               kms.Pairing
+		pairState             protocol.PairState
+		want                  []string
+	}{
+		"paired":                   {"a b", enabled, "", kms.Pairing{}, active, []string{pair, here}},
+		"paired, with a replica":   {"a b c", enabled, "", kms.Pairing{}, active, []string{everywhere, pair, here}},
+		"the partner lacks it":     {"a c", enabled, "", kms.Pairing{}, active, []string{everywhere, pair, here}},
+		"local, with a replica":    {"a c", enabled, "", kms.Pairing{Local: true}, lost, []string{everywhere, here}},
+		"disabled here":            {"a b", disabled, "", kms.Pairing{}, active, []string{pair}},
+		"disabled in the pair":     {"a b", disabled, "", kms.Pairing{Disabled: true}, active, nil},
+		"only the replica serves":  {"a b c", disabled, "", kms.Pairing{Disabled: true}, active, []string{everywhere}},
+		"disabled everywhere":      {"a b c", disabled, "disable", kms.Pairing{}, active, nil},
+		"returned":                 {"a b", enabled, "", kms.Pairing{}, lost, []string{inB, here}},
+		"returned, with a replica": {"a b c", enabled, "", kms.Pairing{}, lost, []string{everywhereInB, inB, here}},
+		"returned, and disabled":   {"a b", disabled, "", kms.Pairing{Disabled: true}, lost, []string{inB}},
+	} {
+		s := shell{flags: []string{"--region", "a"}, menus: new(int), pair: pairedRegion().Status.Pair}
+		s.pair.State = c.pairState
+		regions := &kms.KeyRegions{Primary: "a", Regions: strings.Fields(c.regions), LastOrder: c.order}
+		key := kms.Key{ID: "K", Region: "a", State: c.state, Pairing: &c.pairing, MultiRegion: regions}
+		var got []string
+		for _, command := range s.KeyMenu(key).Commands {
+			if flags, found := strings.CutPrefix(command.Line, "meridian key disable K "); found {
+				got = append(got, flags)
+			}
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: the disables have the flags %q, want %q", name, got, c.want)
+		}
 	}
 }
 

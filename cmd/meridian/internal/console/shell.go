@@ -8,6 +8,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/regionstatus"
 )
 
 // shell makes the commands that a page offers for one region.
@@ -15,6 +16,17 @@ type shell struct {
 	flags   []string // see Region.Flags
 	regions []Region // all that the console shows
 	menus   *int     // counts the menus of the page, to give each an id
+
+	pair *regionstatus.Pair // nil if the page has no paired object, or if the state of the pair is unknown
+}
+
+// survivorOf returns the partner if an object is paired and the region awaits a rejoin, and otherwise "". Until the
+// rejoin, only the partner serves the pair's users, and no change reaches it from here.
+func (s shell) survivorOf(pairing *kms.Pairing) string {
+	if pairing.IsPaired() && s.pair.RejectsUsers() {
+		return s.pair.Partner
+	}
+	return ""
 }
 
 // menu is a button that shows the commands which change one thing.
@@ -47,6 +59,18 @@ func newCall(label, subcommand string, args ...string) call {
 // with adds flags, as the words that a user would type.
 func (c call) with(flags ...string) call {
 	c.flags = slices.Concat(c.flags, flags)
+	return c
+}
+
+// labelled appends text to the label.
+func (c call) labelled(text string) call {
+	c.label += text
+	return c
+}
+
+// in sends the call to a region.
+func (c call) in(region string) call {
+	c.region = region
 	return c
 }
 

@@ -29,6 +29,7 @@ func loadUser(ctx context.Context, f *frame) (page userPage) {
 		func() { page.Trusts = newResult(f.session.UserTrusts(ctx, page.User.Name)) },
 		func() { f.loadPairStatus(ctx, page.User.Pairing) },
 	)
+	f.correctHomes(append(page.Policies.pairings(), page.User.Pairing)...)
 	f.counterparts[f.Region.ID] = f.Changed()
 	if pair := f.PairStatus.Value; pair != nil {
 		f.counterparts[pair.Partner] = f.Changed("region", pair.Partner)

@@ -31,6 +31,13 @@ type policyList struct {
 	Unchecked string // why the findings may be incomplete
 }
 
+func (list policyList) pairings() (all []*kms.Pairing) {
+	for _, p := range list.Policies {
+		all = append(all, p.Pairing)
+	}
+	return all
+}
+
 type listedPolicy struct {
 	kms.PolicySummary
 	Linted result[lintedPolicy]
@@ -53,6 +60,12 @@ func loadUsers(ctx context.Context, f *frame) (page usersPage) {
 			page.System = newResult(s.ListPolicyPage(ctx, firstSystemPolicy, maxSystemPolicies))
 		},
 	)
+	pairings := page.Custom.Value.pairings()
+	for _, u := range page.Users.Value.Users {
+		pairings = append(pairings, u.Pairing)
+	}
+	f.loadPairStatus(ctx, pairings...)
+	f.correctHomes(pairings...)
 	return page
 }
 

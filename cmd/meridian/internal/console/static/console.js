@@ -17,20 +17,60 @@ async function copyCommand(button) {
   button.addEventListener('blur', () => (button.textContent = 'Copy'), { once: true });
 }
 
-// isBusy reports whether replacing the content would interrupt the user.
-function isBusy() {
-  return document.querySelector(':popover-open') !== null || !getSelection().isCollapsed;
+// The parts of the overview that consist of smaller parts.
+const GROUPS = '.columns, section, .head, .menu';
+
+// nameOf names a part of the overview, so that a refresh finds its new version. The name leaves out what changes all
+// the time: numbers such as ages and lags, and the errors in a notice that has a runbook.
+function nameOf(part) {
+  if (part.matches(GROUPS)) {
+    return `${part.className} ${part.ariaLabel ?? part.querySelector(':scope > :is(h2, h3)')?.textContent}`;
+  }
+  const runbook = part.matches('.notice') ? part.querySelector('a') : null;
+  return (runbook ?? part).textContent.replace(/(?<![\w-])\d[\w.:]*/g, '');
 }
 
-// stateOf summarizes the overview by its states, rows and commands, and the runbook of each notice. It leaves out numbers
-// and sentences, because lags, ages and the request ids in errors change all the time.
-function stateOf(page) {
-  const parts = page.querySelectorAll('#live :is(.badge, circle, th, .command code, .notice)');
-  const textOf = (part) => (part.matches('.notice') ? part.querySelector('a') : part)?.textContent.replace(/\d+/g, '');
-  return [...parts].map((part) => `${part.classList} ${textOf(part)}`).join();
+function isSelected(part) {
+  const selection = getSelection();
+  return !selection.isCollapsed && selection.getRangeAt(0).intersectsNode(part);
 }
 
-let shownState = stateOf(document);
+// updatePart returns the element to show for a part that has the new version next. A selected part stays, and is marked
+// if it is out of date.
+function updatePart(part, next) {
+  if (part.matches(GROUPS)) {
+    if (next.id) {
+      part.id = next.id; // Boxes are numbered anew on each page.
+    }
+    updateGroup(part, next);
+    return part;
+  }
+  part.removeAttribute('data-paused');
+  if (part.isEqualNode(next)) {
+    return part;
+  }
+  if (isSelected(part)) {
+    part.setAttribute('data-paused', '');
+    return part;
+  }
+  return next;
+}
+
+// updateGroup gives a group the parts of next. It leaves the parts that stay in place, because moving them would close
+// an open box and drop the selection.
+function updateGroup(group, next) {
+  const unmatched = [...group.children];
+  const parts = [...next.children].map((part) => {
+    const at = unmatched.findIndex((old) => nameOf(old) === nameOf(part));
+    return at < 0 ? part : updatePart(unmatched.splice(at, 1)[0], part);
+  });
+  [...group.children].filter((old) => !parts.includes(old)).forEach((old) => old.remove());
+  for (const [i, part] of parts.entries()) {
+    if (group.children[i] !== part) {
+      group.insertBefore(part, group.children[i] ?? null);
+    }
+  }
+}
 
 // identify names a control by its region and its label, which stay the same when warnings come and go.
 function identify(element) {
@@ -40,13 +80,8 @@ function identify(element) {
 // The control that had the focus and is missing from the overview, for example while its region is slow.
 let lostFocus = null;
 
-// replaceOverview shows the content of a new copy of the page, and keeps the keyboard focus and an open box. It
-// drops a selection only for a changed state.
+// replaceOverview shows the content of a new copy of the page, and keeps the keyboard focus.
 function replaceOverview(page) {
-  if (isBusy() && stateOf(page) === shownState) {
-    return;
-  }
-  shownState = stateOf(page);
   const live = document.getElementById('live');
   const focusable = () => [...live.querySelectorAll('a, button, [tabindex]')];
   let focused = document.activeElement === document.body ? lostFocus : null;
@@ -55,13 +90,12 @@ function replaceOverview(page) {
   }
   const next = page.getElementById('live');
   live.dataset.refreshSeconds = next.dataset.refreshSeconds;
-  const openBoxes = [...live.querySelectorAll(':popover-open')].map(identify);
-  live.replaceChildren(...next.childNodes);
-  [...live.querySelectorAll('[popover]')].find((box) => openBoxes.includes(identify(box)))?.showPopover();
+  updateGroup(live, next);
   const target = focusable().find((element) => identify(element) === focused);
   target?.focus({ preventScroll: true });
   lostFocus = target ? null : focused;
-  document.getElementById('updated').textContent = page.getElementById('updated').textContent;
+  const exception = live.querySelector('[data-paused]') ? ', except for the selected text' : '';
+  document.getElementById('updated').textContent = page.getElementById('updated').textContent + exception;
 }
 
 // showEnd stops the refreshes, and shows why the console no longer admits this browser.
@@ -121,6 +155,13 @@ document.addEventListener('keydown', (event) => {
     event.preventDefault();
     const at = buttons.indexOf(document.activeElement);
     buttons.at(event.shiftKey ? Math.max(at, 0) - 1 : (at + 1) % buttons.length).focus();
+  }
+});
+
+// After Back, the browser may show the page as it was left, with the text of the next search in its form.
+addEventListener('pageshow', (event) => {
+  if (event.persisted) {
+    document.querySelector('form')?.reset();
   }
 });
 
