@@ -280,7 +280,7 @@ func TestCensusPrintsTheKeyOfAVersionedTable(t *testing.T) {
 	u.exec("INSERT INTO TABLE_NAME (id, v) VALUES (1, ?)", base64.StdEncoding.EncodeToString(blob))
 	u.exec("DELETE FROM TABLE_NAME")
 	const want = "--table app.app_keys --key id --column v"
-	if out := u.run(clierr.ExitOK, "key", "census", "--db", u.url()); !strings.Contains(out, want) {
+	if out := u.run(clierr.ExitOK, "key", "census", "--db", u.url(), "--output", "json"); !strings.Contains(out, want) {
 		t.Errorf("the output lacks %q: %s", want, out)
 	}
 }
