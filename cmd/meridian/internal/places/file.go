@@ -79,7 +79,8 @@ func parse(text []byte) (*File, error) {
 		case strings.EqualFold(e.LeaveBecause, "false"), strings.EqualFold(e.LeaveBecause, "no"):
 			return errors.New("leave-because takes a reason; to move the column, delete that field")
 		case textfile.FoldName(strings.Trim(e.Extract, "\"`")) == textfile.FoldName(e.Column):
-			return errors.New(`extract is only the column's name; quote an expression with " #", at which YAML starts a comment`)
+			return errors.New(`extract is only the column's name; quote an expression with " #", ` +
+				"at which YAML starts a comment")
 		}
 		return nil
 	})

@@ -29,7 +29,7 @@ type Column struct {
 	planned   int64 // the ciphertexts that a plan has selected
 }
 
-// Survey is one census of a database, as judged by the rules of a run.
+// Survey is one census of a database, with the rules of a run applied to it.
 type Survey struct {
 	Columns []*Column // those with ciphertexts, in the order of Count
 	// Unread says which parts of the database the census could not read. It is nil if there are none.
@@ -169,8 +169,8 @@ type Outcome struct {
 	HasFailed bool // some rows, or the run itself
 }
 
-// Mover does the steps of [Move].
-type Mover interface {
+// Steps are the steps of [Move].
+type Steps interface {
 	// Survey takes a new census.
 	Survey() (*Survey, error)
 	// Run moves the rows of an entry, which is the nth of total in its pass. An error ends the loop.
@@ -179,14 +179,14 @@ type Mover interface {
 
 // Move runs the pending entries until a census finds nothing that another pass could move, and returns that census. An
 // entry that has only failed is not repeated.
-func Move(m Mover) (*Survey, error) {
+func Move(steps Steps) (*Survey, error) {
 	type run struct {
 		entry    int
 		position string
 	}
 	isStuck := map[run]bool{}
 	for pass := 1; ; pass++ {
-		s, err := m.Survey()
+		s, err := steps.Survey()
 		if err != nil {
 			return nil, err
 		}
@@ -195,7 +195,7 @@ func Move(m Mover) (*Survey, error) {
 			return s, nil
 		}
 		for i, e := range pending {
-			outcome, err := m.Run(e, i+1, len(pending))
+			outcome, err := steps.Run(e, i+1, len(pending))
 			if err != nil {
 				return nil, err
 			}

@@ -122,7 +122,7 @@ func (s *surveyor) Survey() (*places.Survey, error) {
 	}
 	view.Finish()
 	survey.Unread = describeUnread(&view)
-	return survey, s.method.regions.callError(s.judge(w, &view, survey))
+	return survey, s.method.regions.callError(s.classify(w, &view, survey))
 }
 
 // checkEntries finds the mistakes in the file before a row is read. An entry without a key is still a draft.
@@ -156,8 +156,8 @@ func (s *surveyor) checkEntries(tables []*table.SearchedTable) error {
 	return nil
 }
 
-// judge applies the rules of a run to each header of a census.
-func (s *surveyor) judge(w *transfer, view *censusView, survey *places.Survey) error {
+// classify applies the rules of a run to each header of a census.
+func (s *surveyor) classify(w *transfer, view *censusView, survey *places.Survey) error {
 	rows := map[crypto.Header]*rowfile.Row{} // of the headers that the rules do not skip
 	for _, count := range view.Counts {
 		for header := range count.Headers() {

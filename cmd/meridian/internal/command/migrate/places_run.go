@@ -53,7 +53,7 @@ func (f *runFlags) runPlaces(c *cobra.Command, l *loop[runView]) (err error) {
 	return l.verdict(survey)
 }
 
-// Survey implements [places.Mover].
+// Survey implements [places.Steps].
 func (r *placesRun) Survey() (*places.Survey, error) {
 	survey, err := r.surveyor.Survey()
 	if err != nil {
@@ -67,7 +67,7 @@ func (r *placesRun) Survey() (*places.Survey, error) {
 	return survey, nil
 }
 
-// Run implements [places.Mover].
+// Run implements [places.Steps].
 func (r *placesRun) Run(e places.Entry, n, total int) (outcome places.Outcome, err error) {
 	f := r.flags
 	f.usePlace(e)
@@ -128,8 +128,9 @@ func (f *planFlags) planPlaces(c *cobra.Command, l *loop[planView]) error {
 		column := e.Table + "." + e.Column
 		if v.Extract != nil && v.Extract.TryOne != "" && !hasTrial[column] && l.printer.IsHuman() {
 			hasTrial[column] = true
-			const advice = "  An application that authenticates its wrapped key cannot read a moved row, so try one.\n"
-			if _, err := fmt.Fprintln(l.printer.Out, advice+"  To move one row:", cliout.Printable(v.Extract.TryOne)); err != nil {
+			const advice = "  An application that authenticates its wrapped key cannot read a moved row, so try one.\n" +
+				"  To move one row:"
+			if _, err := fmt.Fprintln(l.printer.Out, advice, cliout.Printable(v.Extract.TryOne)); err != nil {
 				return err
 			}
 		}

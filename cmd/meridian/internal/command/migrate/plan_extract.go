@@ -60,7 +60,8 @@ func newExtractSample(spec table.Spec) *extractSample {
 func (s *extractSample) lacksTrial() bool { return s.extract != "" && s.trial == "" }
 
 func (s *extractSample) offer(row *rowfile.Row) {
-	if _, err := crypto.ParseBlob(row.Blob); s.extract != "" && row.Blob == nil || s.extract == "" && (err == nil || row.Skip) {
+	_, err := crypto.ParseBlob(row.Blob)
+	if s.extract != "" && row.Blob == nil || s.extract == "" && (err == nil || row.Skip) {
 		return
 	}
 	s.seen++

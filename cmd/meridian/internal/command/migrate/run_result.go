@@ -74,7 +74,7 @@ func (f *runFlags) report(p *cliout.Printer, method string, last journal.Checkpo
 		v.MovedAgain = &f.checked.MovedAgain
 		v.NeedSource = &f.checked.NeedSource
 	}
-	if err := f.part.show(p, v); err != nil || f.part != nil { // the next census judges a part
+	if err := f.part.show(p, v); err != nil || f.part != nil { // for a part, the next census decides
 		return err
 	}
 	f.method.regions.report(p)
