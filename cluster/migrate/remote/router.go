@@ -125,7 +125,8 @@ func (r *router) routeAll(ctx context.Context, rows []*rowfile.Row) ([]lookupRes
 	found := make([]lookupResult[route], len(rows))
 	lookups, ctx := errgroup.WithContext(ctx)
 	lookups.SetLimit(migrate.DefaultParallel)
-	// The first row of each key goes ahead. Otherwise the adjacent rows of one key would fill all slots, and wait together.
+	// The first row of each key goes ahead. Otherwise the adjacent rows of one key would fill all slots, and wait
+	// together.
 	var first, further []int
 	type keys struct {
 		from crypto.Header
