@@ -75,7 +75,8 @@ func (t *Table) OfVersion(version string) []Action {
 }
 
 // Lookup finds an action by its API version and name, which are case-sensitive. It fails with InvalidVersion for an
-// unknown version, and with InvalidAction.NotFound for an unknown action of a known version.
+// unknown version, and with InvalidAction.NotFound for an unknown action of a known version. That error names any
+// other version that has the action.
 func (t *Table) Lookup(version, name string) (*Action, *wire.Error) {
 	byName, ok := t.byVersion[version]
 	if !ok {
@@ -85,5 +86,11 @@ func (t *Table) Lookup(version, name string) (*Action, *wire.Error) {
 	if action, ok := byName[name]; ok {
 		return action, nil
 	}
-	return nil, wire.NewError(protocol.CodeInvalidActionNotFound, wire.Truncate(name), version)
+	failure := wire.NewError(protocol.CodeInvalidActionNotFound, wire.Truncate(name), version)
+	for i := range t.all {
+		if t.all[i].Name == name {
+			failure.Message += " API version " + t.all[i].Version + " has it."
+		}
+	}
+	return nil, failure
 }

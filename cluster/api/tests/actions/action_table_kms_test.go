@@ -276,3 +276,15 @@ func TestLookupNeedsTheExactActionAndVersion(t *testing.T) {
 		}
 	}
 }
+
+// AWS has Encapsulate and Alibaba Cloud does not, so its callers easily pass the version of their other calls.
+func TestLookupNamesTheVersionThatHasAnAction(t *testing.T) {
+	for name, want := range map[string]string{
+		"Encapsulate":  "There is no action Encapsulate in API version 2016-01-20. API version 2026-11-01 has it.",
+		"CreateSecret": "There is no action CreateSecret in API version 2016-01-20.",
+	} {
+		if _, rejection := api.Actions().Lookup(protocol.KMSVersion, name); rejection == nil || rejection.Message != want {
+			t.Errorf("%s: got %v; want %q", name, rejection, want)
+		}
+	}
+}
