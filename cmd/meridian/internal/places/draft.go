@@ -26,6 +26,7 @@ const (
 	todoExtract = todoContext + "; then move one row as the plan says, and read it in the application"
 	todoKey     = "there is no primary key, so add key, extract if needed, and the encryption context"
 	todoHidden  = "no run can move some of these ciphertexts; re-encrypt them in the application, or add leave-because"
+	todoMore    = "; this column has more expressions than a draft lists, so add an entry for each of the others"
 )
 
 // maxDraftExtracts limits the entries for a column whose JSON members have names such as user ids.
@@ -47,6 +48,7 @@ type draftColumn struct {
 	entry     Entry
 	suggester *table.Suggester  // nil if no run can open the table
 	todos     map[string]string // by extract
+	hasMore   bool              // some expressions are beyond maxDraftExtracts
 }
 
 // Add notes a value that has ciphertexts.
@@ -100,8 +102,11 @@ func (c *draftColumn) add(value []byte) {
 	}
 	found := c.suggester.Expressions(value)
 	for _, sql := range found {
+		extract := arrayIndex.ReplaceAllString(sql, "${1}"+positionMark)
 		if len(c.todos) < maxDraftExtracts {
-			c.todos[arrayIndex.ReplaceAllString(sql, "${1}"+positionMark)] = todoExtract
+			c.todos[extract] = todoExtract
+		} else if c.todos[extract] == "" {
+			c.hasMore = true
 		}
 	}
 	switch {
@@ -125,6 +130,9 @@ func (d *Draft) Text(exclude []string) ([]byte, error) {
 			entry := c.entry
 			entry.Extract = sql
 			entry.Todo = c.todos[sql]
+			if c.hasMore {
+				entry.Todo += todoMore
+			}
 			file.Places = append(file.Places, entry)
 		}
 	}

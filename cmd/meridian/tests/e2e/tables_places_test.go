@@ -151,6 +151,68 @@ func TestPlacesMoveADatabase(t *testing.T) {
 	})
 }
 
+// A JSON object can have a ciphertext for each user, and so any number of expressions.
+func TestPlacesDraftSaysThatItOmitsExpressions(t *testing.T) {
+	d := startDev(t, "--regions", "2")
+	keys := generateDataKeys(t, d.client(d.ready().Regions[0]))
+	s := startDatabase(t, "postgres")
+	for users, wantWarning := range map[int]bool{20: false, 21: true} {
+		p := newPlacesDatabase(t, d, s, keys, 0)
+		for id := range 2 * users { // each name occurs again after the limit is reached
+			s.exec(fmt.Sprintf(`INSERT INTO TABLE_NAME (id, ring) VALUES (%d, '{"user%d": "%s"}')`,
+				id, id%users, keys[0][id].CiphertextBlob))
+		}
+		draft := p.draft()
+		if strings.Count(draft, "extract:") != 20 || strings.Contains(draft, "more expressions") != wantWarning {
+			t.Errorf("%d users: want 20 entries, and a warning only if that omits some; got:\n%s", users, draft)
+		}
+	}
+}
+
+// A key that is restored from before its import accepts any material, so a rollback must decrypt an old row. The
+// journals lack the constants of its context, which the file has.
+func TestPlacesRollbackChecksAKeyThatWasImportedAgain(t *testing.T) {
+	s := startDatabase(t, "postgres")
+	beforeImport := filepath.Join(t.TempDir(), "data")
+	d := startDev(t, "--regions", "2", "--persist", beforeImport)
+	p := newPlacesDatabase(t, d, s, nil, 0)
+	p.key(clierr.ExitOK, "create", "--alias", "alias/old", "--origin", "external")
+	restoreAndImport := func(octet string) {
+		d.stop()
+		data := filepath.Join(t.TempDir(), "data")
+		s.must(exec.CommandContext(t.Context(), "cp", "-a", beforeImport, data).Run())
+		d = startDev(t, "--regions", "2", "--persist", data)
+		p.regions = d.readyFile
+		material := filepath.Join(t.TempDir(), "material")
+		s.must(os.WriteFile(material, []byte(strings.Repeat(octet, 32)), 0o600))
+		p.key(clierr.ExitOK, "import", "alias/old", "--in", material, "--format", "hex")
+	}
+
+	restoreAndImport("1a")
+	var key dataKey
+	params := map[string]string{"KeyId": "alias/old", "EncryptionContext": `{"app": "pay"}`}
+	_, err := d.client(d.ready().Regions[0]).Call(t.Context(), "GenerateDataKey", params, &key)
+	s.must(err)
+	s.exec("INSERT INTO TABLE_NAME (id, wrapped) VALUES (1, '" + key.CiphertextBlob + "')")
+	before := p.dump()
+	p.complete("places: [{table: app_keys, key: id, column: wrapped, context: [app=pay]}]")
+	p.finish(p.places("run", "--map", "alias/old => alias/demo"), clierr.ExitOK)
+	moved := p.dump()
+
+	restoreAndImport("2b")
+	p.wantError(p.places("rollback"), clierr.ExitVerification, "does not decrypt the old")
+	if got := p.dump(); !slices.Equal(got, moved) {
+		t.Fatalf("the refused rollback has left %q; want %q", got, moved)
+	}
+
+	restoreAndImport("1a")
+	p.wantError(p.command("rollback", "journals"), clierr.ExitVerification, "pass --places FILE")
+	p.finish(p.places("rollback"), clierr.ExitOK)
+	if got := p.dump(); !slices.Equal(got, before) {
+		t.Errorf("the rollback has left %q; want %q", got, before)
+	}
+}
+
 // BenchmarkPlaces compares the client's CPU time for a run with --places with that for the same single runs, and for an
 // idle run with that for a census. Each of the -tables.rows rows has up to four ciphertexts.
 func BenchmarkPlaces(b *testing.B) {
