@@ -79,7 +79,7 @@ type record struct {
 	entries []textValue // as in [Spec.Entries]
 	meets   bool        // the row meets the condition
 	// With [Spec.Extract], outer is the length of the whole column, and rest its length without the blob. They count
-	// characters, or bytes if the column has no limit.
+	// characters, or bytes if the column has no limit. In a page, they may count the bytes of JSONB's binary form.
 	outer, rest int64
 	isMalformed bool // see errMalformed
 	keyIndex    int  // index of the key by which find found it

@@ -78,3 +78,44 @@ func TestExtractMovesJSONInsideAJSONString(t *testing.T) {
 		}
 	}
 }
+
+// A page reads a member of JSONB without the text of its document. It must yield the same row as a lookup, which has
+// that text, and the size of a document that is stored compressed.
+func TestPageReadsJSONBLikeALookup(t *testing.T) {
+	s := servers(t)["postgres"]
+	text := encode([]byte(extractedBlob))
+	const fillerBytes = 100_000
+	s.create(t, "members", "id serial PRIMARY KEY, v jsonb, other jsonb")
+	members := []string{
+		`"` + text + `"`, `" ` + text + `\n"`, `"\"` + text + `\""`, `"` + text[:60] + `\n` + text[60:] + `"`,
+		`"` + text[:60] + `\t` + text[60:] + `"`, `["` + text + `"]`, `"` + strings.Repeat("A", 2*maxColumnBytes) + `"`,
+		`"é"`, `""`, `null`, `7`,
+	}
+	for _, member := range members {
+		document := fmt.Sprintf(`{"keys": [{"k": %s}], "filler": %q}`, member, strings.Repeat("x", fillerBytes))
+		s.exec(t, "INSERT INTO members (v, other) VALUES ($1, $2)", document, `{"k": "`+encode([]byte(mark+extractedBlob))+`"}`)
+	}
+	for _, expression := range []string{"v->'keys'->0->>'k'", `"v"->>'absent'`, "other->>'k'"} {
+		table := s.open(t, Spec{Table: "members", Key: "id", Blob: "v", Extract: expression})
+		p, err := table.db.page(t.Context(), pageRequest{rows: len(members)})
+		if err != nil || len(p.records) != len(members) {
+			t.Fatalf("%s: got %d rows and %v; want %d rows", expression, len(p.records), err, len(members))
+		}
+		for i, got := range p.records {
+			found, err := table.lookUp(t.Context(), []string{got.key})
+			if err != nil {
+				t.Fatal(err)
+			}
+			want := found[0]
+			if string(got.blob) != string(want.blob) || got.size != want.size {
+				t.Errorf("%s of %.80s: got %.200q; want %.200q", expression, members[i], got.blob, want.blob)
+			}
+			if isFound := got.rest < got.outer; isFound != (want.rest < want.outer) {
+				t.Errorf("%s of %.80s: found in the document is %t; want the opposite", expression, members[i], isFound)
+			}
+			if want.outer > 0 && got.outer < fillerBytes {
+				t.Errorf("%s of %.80s: the document has %d bytes; want about %d", expression, members[i], got.outer, want.outer)
+			}
+		}
+	}
+}

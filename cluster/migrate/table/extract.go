@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,6 +29,8 @@ type extractor interface {
 	// lengths are equal if the expression cuts off padding, which would not fit a new ciphertext of another length.
 	// For the column {"k":"AQEA"} and the expression that selects k, the text is: 12 8 AQEA
 	extract(outer column, expression string) string
+	// extractInPage is extract for a page, whose lengths no read-back compares. They may be those of a stored form.
+	extractInPage(outer column, expression string) string
 	// literal returns a string constant that means the same under all settings. It names a line end or tab by its code.
 	literal(text string) string
 }
@@ -60,6 +63,7 @@ func (d *sqlDatabase) inspectExtract(ctx context.Context, outer column) error {
 	d.blobKind = kindText
 	d.expression = expression.sql
 	d.columns = []string{d.extract(outer, expression.sql)}
+	d.blobInPage = d.extractInPage(outer, expression.sql)
 	return nil
 }
 
@@ -164,6 +168,26 @@ FROM (SELECT document, %s AS spelled
 	OFFSET 0) AS b)`, length, maxColumnBytes+1, spelledIn("document", "found", p.literal), outer.sql, expression)
 }
 
+// memberPath matches an expression such as (doc->'keys'->0->>'dek'), and captures the column's name.
+var memberPath = regexp.MustCompile(`^\(\s*([a-z_][a-z0-9_]*|"\w+")(?:->(?:'\w+'|\d+))*->>(?:'\w+'|\d+)\s*\)$`)
+
+// extractInPage avoids the conversion of JSONB to text, which is most of the cost of a read. A whole member is always
+// part of its document, with its padding. It needs the document's text only if JSON escapes one of its characters.
+// The empty path yields the document without compression. The expression can occur where the aliases are visible, so
+// they have names that no table uses.
+func (p *postgres) extractInPage(outer column, expression string) string {
+	asText := p.extract(outer, expression)
+	path := memberPath.FindStringSubmatch(expression)
+	if outer.kind != "jsonb" || path == nil || strings.Trim(path[1], `"`) != outer.name {
+		return asText
+	}
+	return fmt.Sprintf(`(SELECT CASE
+	WHEN octet_length(to_json(%[1]s)::text) > LEAST(octet_length(%[1]s), %[3]d) + length('""') THEN %[4]s
+	ELSE %[2]s || ' ' || (%[2]s - octet_length(%[1]s)) || ' ' || %[1]s END
+FROM (SELECT btrim(%[5]s COLLATE "C", E'" \r\n') AS %[1]s, pg_column_size(%[6]s #> '{}') AS %[2]s OFFSET 0) AS member)`,
+		`"meridian found"`, `"meridian size"`, maxColumnBytes, asText, expression, outer.sql)
+}
+
 // splice returns the SQL for the column with a new ciphertext. It casts to no type with a length, which would truncate.
 func (p *postgres) splice(before, after string) string {
 	return fmt.Sprintf(`replace(%s::text COLLATE "C", %s, %s)::%s`, p.outer.sql, before, after, p.outer.kind)
@@ -188,6 +212,10 @@ func (m *mySQL) extract(outer column, expression string) string {
 		outer.sql, found, spelled,
 	)
 	return fmt.Sprintf("CONCAT(CHAR_LENGTH(%s), ' ', %s, ' ', LEFT(%s, %d))", outer.sql, rest, spelled, maxColumnBytes+1)
+}
+
+func (m *mySQL) extractInPage(outer column, expression string) string {
+	return m.extract(outer, expression)
 }
 
 // trimmed returns the SQL for an expression without quotes and a final line end.

@@ -1,10 +1,12 @@
 package table
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -48,14 +50,24 @@ type selection struct {
 	columns        []string // the expressions for the blob, the context, both keys and the entries that the spec has
 	outer          column   // the ciphertext column
 	expression     string   // [Spec.Extract], in parentheses
+	blobInPage     string   // with [Spec.Extract], replaces the first of columns in the query for a page
 	hasExpressions bool     // some of columns come from the operator, and may fail on a row
 }
 
 // list returns the select list for [selection.eachRecord], given the expressions for its last two columns.
-func (s *selection) list(meets, keyIndex string) string {
+func (s *selection) list(meets, keyIndex string) string { return s.listOf(s.columns, meets, keyIndex) }
+
+// pageList is list for a page, all of whose rows meet the condition.
+func (s *selection) pageList() string {
+	columns := slices.Clone(s.columns)
+	columns[0] = cmp.Or(s.blobInPage, columns[0])
+	return s.listOf(columns, "TRUE", "0")
+}
+
+func (s *selection) listOf(columns []string, meets, keyIndex string) string {
 	var list strings.Builder
 	list.WriteString(s.key.texts())
-	for i, c := range s.columns {
+	for i, c := range columns {
 		if i == 0 && s.expression != "" { // the text starts with its lengths, as in "12 8 AQEA"
 			list.WriteString(", 0, " + c)
 			continue

@@ -162,7 +162,7 @@ func (d *sqlDatabase) readPage(ctx context.Context, tx *sql.Tx, r pageRequest) (
 // pageQuery returns the query for the first rows of a range. The limit is a literal because PostgreSQL would plan a
 // parameter as if for many rows.
 func (d *sqlDatabase) pageQuery(r pageRequest, last *string) (query string, args []any, err error) {
-	list := d.list("TRUE", "0")
+	list := d.pageList()
 	if r.onlyKeys {
 		list = d.keysList()
 	}
