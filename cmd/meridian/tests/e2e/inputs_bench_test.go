@@ -28,7 +28,7 @@ const (
 )
 
 // BenchmarkInputs compares realistic inputs with the simplest input of their kind. It counts the CPU time of the client,
-// the regions and the database together. The flag -tables.rows sets the size, and -benchtime 3x the number of rounds.
+// the regions and the database together. The flag -tables.rows sets the size, and -benchtime 7x the number of rounds.
 func BenchmarkInputs(b *testing.B) {
 	d := startDev(b, "--regions", "2")
 	keys := generateDataKeys(b, d.client(d.ready().Regions[0]))
@@ -52,13 +52,16 @@ func BenchmarkInputs(b *testing.B) {
 
 	b.Run("document", func(b *testing.B) {
 		s := startDatabase(b, "postgres")
+		// Hashing takes as long as a run. Without it, the two runs of a round follow closely, and meet a similar host.
+		s.exec(fmt.Sprintf(`CREATE TABLE documents AS SELECT i AS id, '%s'::text AS key, rest FROM generate_series(1, %d) i,
+	LATERAL (SELECT jsonb_object_agg('member_' || j, md5((i * j)::text)) AS rest FROM generate_series(1, 18) j) r`,
+			keys[0][0].CiphertextBlob, rows))
+		s.exec("VACUUM ANALYZE documents")
 		document := func(name, columns string, flags ...string) input {
 			return input{name, func() float64 {
 				s.exec("DROP TABLE IF EXISTS TABLE_NAME")
-				s.exec(fmt.Sprintf(`CREATE TABLE TABLE_NAME AS SELECT i AS id, %s FROM generate_series(1, %d) i,
-	LATERAL (SELECT '%s'::text AS key) k,
-	LATERAL (SELECT jsonb_object_agg('member_' || j, md5((i * j)::text)) AS rest FROM generate_series(1, 18) j) r;
-ALTER TABLE TABLE_NAME ADD PRIMARY KEY (id)`, columns, rows, keys[0][0].CiphertextBlob))
+				s.exec("CREATE TABLE TABLE_NAME AS SELECT id, " + columns + " FROM documents")
+				s.exec("ALTER TABLE TABLE_NAME ADD PRIMARY KEY (id)")
 				return microsPer(rows, moveRows(b, d, s, rows, append(flags, "--key", "id")...))
 			}}
 		}
