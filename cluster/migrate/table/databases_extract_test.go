@@ -89,13 +89,14 @@ func TestPageReadsJSONBLikeALookup(t *testing.T) {
 	members := []string{
 		`"` + text + `"`, `" ` + text + `\n"`, `"\"` + text + `\""`, `"` + text[:60] + `\n` + text[60:] + `"`,
 		`"` + text[:60] + `\t` + text[60:] + `"`, `["` + text + `"]`, `"` + strings.Repeat("A", 2*maxColumnBytes) + `"`,
-		`"é"`, `""`, `null`, `7`,
+		`"` + strings.TrimRight(text, "=") + `", "copy": "` + text + `"`, `"` + text[:60] + `\n\n\n\n` + text[60:] + `"`,
+		`"éé"`, `""`, `null`, `1234`,
 	}
 	for _, member := range members {
 		document := fmt.Sprintf(`{"keys": [{"k": %s}], "filler": %q}`, member, strings.Repeat("x", fillerBytes))
 		s.exec(t, "INSERT INTO members (v, other) VALUES ($1, $2)", document, `{"k": "`+encode([]byte(mark+extractedBlob))+`"}`)
 	}
-	for _, expression := range []string{"v->'keys'->0->>'k'", `"v"->>'absent'`, "other->>'k'"} {
+	for _, expression := range []string{"v->'keys'->0->>'k'", `"v" ->> 'no-such'`, "other->>'k'"} {
 		table := s.open(t, Spec{Table: "members", Key: "id", Blob: "v", Extract: expression})
 		p, err := table.db.page(t.Context(), pageRequest{rows: len(members)})
 		if err != nil || len(p.records) != len(members) {

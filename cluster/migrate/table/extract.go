@@ -169,12 +169,16 @@ FROM (SELECT document, %s AS spelled
 }
 
 // memberPath matches an expression such as (doc->'keys'->0->>'dek'), and captures the column's name.
-var memberPath = regexp.MustCompile(`^\(\s*([a-z_][a-z0-9_]*|"\w+")(?:->(?:'\w+'|\d+))*->>(?:'\w+'|\d+)\s*\)$`)
+var memberPath = regexp.MustCompile(
+	`^\(\s*([a-z_][a-z0-9_]*|"\w+")(?: *-> *` + pathStep + `)* *->> *` + pathStep + `\s*\)$`,
+)
+
+const pathStep = `(?:'[^'\\]*'|\d+)`
 
 // extractInPage avoids the conversion of JSONB to text, which is most of the cost of a read. A whole member is always
-// part of its document, with its padding. It needs the document's text only if JSON escapes one of its characters.
-// The empty path yields the document without compression. The expression can occur where the aliases are visible, so
-// they have names that no table uses.
+// part of its document. It needs the document's text only if JSON escapes one of its characters, or if it lacks
+// padding, which a copy may have. The empty path yields the document without compression. The expression can occur
+// where the aliases are visible, so they have names that no table uses.
 func (p *postgres) extractInPage(outer column, expression string) string {
 	asText := p.extract(outer, expression)
 	path := memberPath.FindStringSubmatch(expression)
@@ -182,7 +186,8 @@ func (p *postgres) extractInPage(outer column, expression string) string {
 		return asText
 	}
 	return fmt.Sprintf(`(SELECT CASE
-	WHEN octet_length(to_json(%[1]s)::text) > LEAST(octet_length(%[1]s), %[3]d) + length('""') THEN %[4]s
+	WHEN mod(octet_length(%[1]s), 4) > 0
+		OR octet_length(to_json(%[1]s)::text) > LEAST(octet_length(%[1]s), %[3]d) + length('""') THEN %[4]s
 	ELSE %[2]s || ' ' || (%[2]s - octet_length(%[1]s)) || ' ' || %[1]s END
 FROM (SELECT btrim(%[5]s COLLATE "C", E'" \r\n') AS %[1]s, pg_column_size(%[6]s #> '{}') AS %[2]s OFFSET 0) AS member)`,
 		`"meridian found"`, `"meridian size"`, maxColumnBytes, asText, expression, outer.sql)
