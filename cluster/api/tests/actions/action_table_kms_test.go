@@ -283,7 +283,8 @@ func TestLookupNamesTheVersionThatHasAnAction(t *testing.T) {
 		"Encapsulate":  "There is no action Encapsulate in API version 2016-01-20. API version 2026-11-01 has it.",
 		"CreateSecret": "There is no action CreateSecret in API version 2016-01-20.",
 	} {
-		if _, rejection := api.Actions().Lookup(protocol.KMSVersion, name); rejection == nil || rejection.Message != want {
+		_, rejection := api.Actions().Lookup(protocol.KMSVersion, name)
+		if rejection == nil || rejection.Message != want {
 			t.Errorf("%s: got %v; want %q", name, rejection, want)
 		}
 	}
